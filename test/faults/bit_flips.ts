@@ -1,4 +1,7 @@
-/** Bits that turn on the disk while nobody looks: `log verify` names file and position, and no reader gets one. */
+/**
+ * Flips bits on disk while the broker is stopped. `log verify` must report the file and position, and no consumer may
+ * receive corrupt data.
+ */
 import assert from "node:assert/strict";
 import { cp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,11 +14,14 @@ import { Ledger } from "../processes/ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "../processes/load.ts";
 import { type ProgramKind, sentinel } from "../processes/sentinel_command.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 
-/** Enough for the topic with small segments to have several. */
+/** Enough records for the topic with small segments to roll several times. */
 const RECORDS = 6_000;
-/** One flip in so many is in another file than a segment: it may cost the partition, never a wrong answer. */
+/**
+ * One in this many flips targets a file other than a segment. That may take the partition offline, but must never cause
+ * a wrong response.
+ */
 const OTHER_FILE_ONE_IN = 10;
 const PARTITIONS: readonly (readonly [topic: string, partition: number])[] = [
   ["spread", 0],
@@ -24,16 +30,16 @@ const PARTITIONS: readonly (readonly [topic: string, partition: number])[] = [
   ["rolling", 0],
 ];
 
-interface Place {
-  /** Below the data directory. */
+interface FlipLocation {
+  /** Relative to the data directory. */
   readonly path: string;
   readonly byte: number;
-  /** Where the batch begins that holds the byte; null in a file that is no segment. */
+  /** Start position of the batch that contains the byte, or null if the file is not a segment. */
   readonly batchPosition: number | null;
 }
 
-/** A broker's directory after a clean stop: all of it is below the recovery point. */
-async function makeData(kind: ProgramKind, path: string, ledger: Ledger): Promise<void> {
+/** Creates a data directory and shuts the broker down cleanly, so that all data is below the recovery point. */
+async function createDataDirectory(kind: ProgramKind, path: string, ledger: Ledger): Promise<void> {
   await using broker = await startBroker({ kind, dataPath: path });
   await makeLoadTopics(broker);
   const load = startLoad(broker, ledger, 1);
@@ -43,7 +49,7 @@ async function makeData(kind: ProgramKind, path: string, ledger: Ledger): Promis
   assert.deepEqual(await broker.stop(), { code: 0, signal: null }, broker.errors);
 }
 
-/** All files that bits can turn in, by kind. */
+/** Lists the files that are candidates for a bit flip, by kind. */
 async function listFiles(path: string): Promise<{ readonly segments: string[]; readonly others: string[] }> {
   const names = (await readdir(path, { recursive: true, withFileTypes: true }))
     .filter((entry) => entry.isFile() && entry.name !== ".lock")
@@ -57,21 +63,21 @@ async function listFiles(path: string): Promise<{ readonly segments: string[]; r
 function batchPositionOf(bytes: Uint8Array, byte: number): number {
   for (let at = 0; at < bytes.length;) {
     const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    assert.ok(!isBatchParseError(batch), "The directory is damaged before the first flip");
+    assert.ok(!isBatchParseError(batch), "The data directory is corrupt before the first flip");
     if (byte < at + batch.sizeBytes) return at;
     at += batch.sizeBytes;
   }
-  return assert.fail("The byte lies behind the last batch");
+  return assert.fail("The byte is past the end of the last batch");
 }
 
-/** Turns one bit; where. */
-async function flip(random: SeededRandom, path: string, files: readonly string[]): Promise<Place> {
+/** Flips one random bit and returns its location. */
+async function flip(random: SeededRandom, path: string, files: readonly string[]): Promise<FlipLocation> {
   while (true) {
     const name = random.pick(files);
     const file = join(path, name);
     const bytes = new Uint8Array(await readFile(file));
     if (bytes.length === 0) continue;
-    // Each file is as likely, whatever its size; and each byte of it.
+    // Choose the file uniformly, regardless of its size, and then a byte within it.
     const byte = random.below(bytes.length);
     const batchPosition = name.endsWith(".log") ? batchPositionOf(bytes, byte) : null;
     bytes[byte]! ^= 1 << random.below(8);
@@ -80,14 +86,16 @@ async function flip(random: SeededRandom, path: string, files: readonly string[]
   }
 }
 
-interface Served {
+interface ReadCounts {
   records: number;
-  refusals: number;
+  rejections: number;
 }
 
-/** Reads every partition as far as it goes: each record that comes is the one that was acknowledged there. */
-async function readAll(broker: BrokerProcess, ledger: Ledger, what: string): Promise<Served> {
-  const served: Served = { records: 0, refusals: 0 };
+/**
+ * Reads every partition to its end or first error. Each returned record must be the one acknowledged at that offset.
+ */
+async function readAll(broker: BrokerProcess, ledger: Ledger, context: string): Promise<ReadCounts> {
+  const served: ReadCounts = { records: 0, rejections: 0 };
   const client = await broker.connect();
   const decoder = new TextDecoder("utf-8", { fatal: true });
   for (const [topic, partition] of PARTITIONS) {
@@ -99,21 +107,25 @@ async function readAll(broker: BrokerProcess, ledger: Ledger, what: string): Pro
         assert.ok(thrown instanceof SentinelError, String(thrown));
         assert.ok(
           ["storage_error", "unknown_topic"].includes(thrown.code),
-          `${what}: ${thrown.code} ${thrown.message}`,
+          `${context}: ${thrown.code} ${thrown.message}`,
         );
-        served.refusals += 1;
+        served.rejections += 1;
         break;
       }
       for (const record of page.records) {
         const value = record.value === null ? null : decoder.decode(record.value);
         const expected = ledger.acknowledgedAt(topic, partition, record.offset);
-        assert.equal(value, expected, `${what}: ${topic}-${partition} offset ${record.offset} is served changed`);
+        assert.equal(
+          value,
+          expected,
+          `${context}: ${topic}-${partition} returned a modified record at offset ${record.offset}`,
+        );
         offset = record.offset + 1;
         served.records += 1;
       }
       if (page.records.length > 0) continue;
       const isComplete = ledger.acknowledgedAt(topic, partition, offset) === undefined;
-      assert.ok(isComplete, `${what}: ${topic}-${partition} ends at ${offset} and says nothing of what is lost`);
+      assert.ok(isComplete, `${context}: ${topic}-${partition} ends at ${offset} without reporting the lost records`);
       break;
     }
   }
@@ -121,58 +133,65 @@ async function readAll(broker: BrokerProcess, ledger: Ledger, what: string): Pro
   return served;
 }
 
-async function verifyNames(kind: ProgramKind, path: string, place: Place): Promise<void> {
+async function assertVerifyReports(kind: ProgramKind, path: string, location: FlipLocation): Promise<void> {
   const verified = await sentinel(["log", "verify", path], { kind });
-  const line = `${join(path, place.path)} at ${place.batchPosition}:`;
-  const what = `a bit in byte ${place.byte} of ${place.path}: ${verified.out}${verified.errors}`;
-  assert.equal(verified.code, 1, `Not found was ${what}`);
-  assert.ok(verified.out.includes(line), `Not named (${line}) was ${what}`);
+  const line = `${join(path, location.path)} at ${location.batchPosition}:`;
+  const context = `a bit in byte ${location.byte} of ${location.path}: ${verified.out}${verified.errors}`;
+  assert.equal(verified.code, 1, `log verify did not detect ${context}`);
+  assert.ok(verified.out.includes(line), `log verify did not print "${line}" for ${context}`);
 }
 
-/** A trial: one bit in a copy of a directory, `log verify`, a start, and everything read. */
+/**
+ * Each trial flips one bit in a copy of the data directory, runs `log verify`, starts the broker and reads everything.
+ */
 export const bitFlips: Fault = {
   name: "bit-flips",
-  summary: "single bits on disk while stopped: `log verify` names the file and the batch, no reader gets it",
+  summary: "flip single bits on disk while stopped: `log verify` reports file and batch, no corrupt data is served",
   cycles: 500,
-  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
+  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
     const random = new SeededRandom(seed);
     await using directory = await makeTemporaryDirectory();
-    const whole = join(directory.path, "whole");
+    const pristine = join(directory.path, "whole");
     const path = join(directory.path, "data");
     const ledger = new Ledger();
-    await makeData(kind, whole, ledger);
-    const files = await listFiles(whole);
+    await createDataDirectory(kind, pristine, ledger);
+    const files = await listFiles(pristine);
     assert.ok(
       files.segments.length > PARTITIONS.length + 1,
-      "No segment was rolled, so none that is sealed can be hit",
+      "No segment was rolled, so the test cannot corrupt a sealed segment",
     );
     let inSegments = 0;
-    let refusedStarts = 0;
-    const total: Served = { records: 0, refusals: 0 };
+    let failedStarts = 0;
+    const total: ReadCounts = { records: 0, rejections: 0 };
     for (let done = 0; done < cycles; done++) {
       await rm(path, { recursive: true, force: true });
-      await cp(whole, path, { recursive: true });
+      await cp(pristine, path, { recursive: true });
       const isOther = (done + 1) % OTHER_FILE_ONE_IN === 0;
-      const place = await flip(random, path, isOther ? files.others : files.segments);
-      const what = `a bit in byte ${place.byte} of ${place.path}`;
+      const location = await flip(random, path, isOther ? files.others : files.segments);
+      const context = `a bit in byte ${location.byte} of ${location.path}`;
       if (!isOther) {
         inSegments += 1;
-        await verifyNames(kind, path, place);
+        await assertVerifyReports(kind, path, location);
       }
-      const isTopic = LOAD_TOPICS.some((topic) => place.path.startsWith(`${topic}-`));
+      const isTopic = LOAD_TOPICS.some((topic) => location.path.startsWith(`${topic}-`));
       await using broker = new BrokerProcess({ kind, dataPath: path });
       const isReady = await broker.ready().then(() => true, () => false);
       if (isReady) {
-        const served = await readAll(broker, ledger, what);
+        const served = await readAll(broker, ledger, context);
         total.records += served.records;
-        total.refusals += served.refusals;
-        if (!isOther && isTopic) assert.ok(served.refusals > 0, `${what}: everything is served and nothing refused`);
+        total.rejections += served.rejections;
+        if (!isOther && isTopic) {
+          assert.ok(served.rejections > 0, `${context}: every fetch succeeded despite the corruption`);
+        }
       } else {
-        // The broker's own log or identity: it says which file, and does not start.
-        assert.equal((await broker.exited).code, 1, `${what}: ${broker.errors}`);
+        // The flip hit the broker's metadata log or identity file. The broker reports the file and fails to start.
+        assert.equal((await broker.exited).code, 1, `${context}: ${broker.errors}`);
         assert.match(broker.errors, /storage_error: /);
-        assert.ok(!isTopic, `${what}: one partition's damage keeps the broker from starting: ${broker.errors}`);
-        refusedStarts += 1;
+        assert.ok(
+          !isTopic,
+          `${context}: corruption in one partition prevents the broker from starting: ${broker.errors}`,
+        );
+        failedStarts += 1;
       }
       await broker.kill();
       onProgress(done + 1, `${total.records} records read`);
@@ -180,9 +199,9 @@ export const bitFlips: Fault = {
     return {
       trials: cycles,
       inSegments,
-      named: inSegments,
-      refusedStarts,
-      refusedReads: total.refusals,
+      reported: inSegments,
+      refusedStarts: failedStarts,
+      rejectedReads: total.rejections,
       recordsRead: total.records,
       served: 0,
     };

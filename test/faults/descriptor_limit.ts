@@ -1,4 +1,7 @@
-/** No more descriptors: what needs one is refused or waits, what has one goes on, and the process lives. */
+/**
+ * File descriptor exhaustion. Operations that need a new descriptor fail or wait, all others continue, and the process
+ * survives.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -7,14 +10,14 @@ import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { addressOf, type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 import { Writer } from "./writer.ts";
 
 const DESCRIPTORS = 160;
 const TOPICS_MAX = 200;
 
-/** Topics until one is refused; what there is then. */
-async function makeTopics(broker: BrokerProcess): Promise<string[]> {
+/** Creates topics until the broker rejects one. Returns the names of the created topics. */
+async function createTopics(broker: BrokerProcess): Promise<string[]> {
   const client = await broker.connect();
   const topics: string[] = [];
   try {
@@ -22,7 +25,7 @@ async function makeTopics(broker: BrokerProcess): Promise<string[]> {
       await client.createTopic(`topic-${topics.length}`, { partitions: 1 });
       topics.push(`topic-${topics.length}`);
     }
-    assert.fail("The descriptors never ran out");
+    assert.fail("The broker never ran out of file descriptors");
   } catch (thrown) {
     if (!(thrown instanceof SentinelError)) throw thrown;
     assert.equal(thrown.code, "storage_error", thrown.message);
@@ -33,29 +36,32 @@ async function makeTopics(broker: BrokerProcess): Promise<string[]> {
 }
 
 /**
- * One write to each; how many were refused. A topic's first write may need a descriptor of its own (the thread that syncs
- * has one); where one was written to before, nothing is missing.
+ * Writes once to each topic and returns the number of rejected writes. The first write to a topic may need a new
+ * descriptor, because the sync thread opens its own. A topic that was written to before must accept the write.
  */
 async function writeToAll(writer: Writer, topics: readonly string[]): Promise<number> {
-  let refusals = 0;
+  let rejections = 0;
   for (const topic of topics) {
     const code = await writer.send(topic, 0, { count: 3 });
-    assert.ok(code === null || (code === "storage_error" && topic !== "first"), `${topic} refuses with ${code}`);
-    if (code !== null) refusals += 1;
+    assert.ok(
+      code === null || (code === "storage_error" && topic !== "first"),
+      `${topic} rejected a write with ${code}`,
+    );
+    if (code !== null) rejections += 1;
   }
-  return refusals;
+  return rejections;
 }
 
-/** Deletes every other topic but the first; what is left. */
+/** Deletes every second topic, keeping the first. Returns the remaining topics. */
 async function deleteHalf(broker: BrokerProcess, topics: readonly string[]): Promise<string[]> {
   const client = await broker.connect();
-  const left = topics.filter((_, at) => at % 2 === 0);
-  for (const topic of topics) if (!left.includes(topic)) await client.deleteTopic(topic);
+  const remaining = topics.filter((_, at) => at % 2 === 0);
+  for (const topic of topics) if (!remaining.includes(topic)) await client.deleteTopic(topic);
   client.close();
-  return left;
+  return remaining;
 }
 
-/** More connections to the binary port than there are descriptors; those that do not come through are no failure. */
+/** Opens more connections to the binary port than the broker has descriptors. Failed connections are expected. */
 async function openMany(broker: BrokerProcess): Promise<Socket[]> {
   const sockets: Socket[] = [];
   for (let count = 0; count < DESCRIPTORS; count++) {
@@ -67,15 +73,18 @@ async function openMany(broker: BrokerProcess): Promise<Socket[]> {
   return sockets;
 }
 
-/** A cycle: topics until no more, writes to all of them, connections until no more, then room again, a stop and a start. */
+/**
+ * Each cycle creates topics up to the limit, writes to all of them, opens connections up to the limit, frees
+ * descriptors, and restarts the broker.
+ */
 export const descriptorLimit: Fault = {
   name: "descriptors",
-  summary: `${DESCRIPTORS} descriptors: topics and connections beyond them are refused, everything else goes on`,
+  summary: `limit of ${DESCRIPTORS} descriptors: excess topics and connections are rejected, everything else works`,
   cycles: 10,
-  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
-    let topicsMade = 0;
+  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
+    let topicsCreated = 0;
     let acknowledged = 0;
-    let refusals = 0;
+    let rejections = 0;
     for (let done = 0; done < cycles; done++) {
       await using directory = await makeTemporaryDirectory();
       const ledger = new Ledger();
@@ -85,16 +94,16 @@ export const descriptorLimit: Fault = {
         await using broker = await startBroker(options);
         const writer = await Writer.open(broker, ledger);
         assert.equal(await writer.send("first", 0), null);
-        topics = ["first", ...await makeTopics(broker)];
-        topicsMade += topics.length;
-        refusals += await writeToAll(writer, topics);
+        topics = ["first", ...await createTopics(broker)];
+        topicsCreated += topics.length;
+        rejections += await writeToAll(writer, topics);
         const sockets = await openMany(broker);
-        refusals += await writeToAll(writer, topics);
+        rejections += await writeToAll(writer, topics);
         for (const socket of sockets) socket.destroy();
         await compareTopics(broker, ledger, topics);
-        // With descriptors to spare again, every topic that is left takes records, refused before or not.
+        // Once descriptors are available again, every remaining topic accepts writes, even if it rejected them before.
         topics = await deleteHalf(broker, topics);
-        assert.equal(await writeToAll(writer, topics), 0, "There is room, and a write is refused");
+        assert.equal(await writeToAll(writer, topics), 0, "A write was rejected after descriptors were freed");
         assert.equal(broker.hasExited, false, broker.errors);
         writer.close();
         const response = await fetch(`${broker.http}/readyz`, { signal: AbortSignal.timeout(HANG_MS_MAX) });
@@ -102,12 +111,12 @@ export const descriptorLimit: Fault = {
         if ((done + seed) % 2 === 0) await broker.kill();
         else assert.deepEqual(await broker.stop(), { code: 0, signal: null }, broker.errors);
       }
-      await using again = await startBroker({ kind, dataPath: directory.path });
-      await compareTopics(again, ledger, topics);
-      await again.kill();
+      await using restarted = await startBroker({ kind, dataPath: directory.path });
+      await compareTopics(restarted, ledger, topics);
+      await restarted.kill();
       acknowledged += ledger.acknowledgedCount;
-      onProgress(done + 1, `${topicsMade} topics`);
+      onProgress(done + 1, `${topicsCreated} topics`);
     }
-    return { cycles, topics: topicsMade, refusals, acknowledged, lost: 0 };
+    return { cycles, topics: topicsCreated, refusals: rejections, acknowledged, lost: 0 };
   },
 };

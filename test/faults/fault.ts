@@ -1,27 +1,27 @@
-/** A fault that is done to real processes: what a run is told, and what it tells. */
+/** The options and results of a fault injection test against real processes. */
 import type { ProgramKind } from "../processes/sentinel_command.ts";
 
 export interface FaultRun {
   readonly kind: ProgramKind;
-  /** Cycles or trials; what one is, each fault says. */
+  /** The number of cycles or trials. Each fault defines what one cycle does. */
   readonly cycles: number;
   readonly seed: number;
-  readonly onProgress: (done: number, what: string) => void;
+  readonly onProgress: (done: number, status: string) => void;
 }
 
-/** Numbers for the line that programs read. */
-export type FaultFigures = Readonly<Record<string, number>>;
+/** Named counters for the result line. */
+export type FaultStats = Readonly<Record<string, number>>;
 
 export interface Fault {
   readonly name: string;
   readonly summary: string;
-  /** The full size. */
+  /** The number of cycles in a full run. */
   readonly cycles: number;
-  /** Fails with what was wrong, as an assertion; with `CannotRun` where the machine does not allow it. */
-  run(options: FaultRun): Promise<FaultFigures>;
+  /** Throws an assertion error if the test finds a bug, or `CannotRun` if the host cannot run it. */
+  run(options: FaultRun): Promise<FaultStats>;
 }
 
-/** The machine lacks a tool or a right: nothing was proved, and nothing was found. */
+/** The host lacks a required tool or privilege. The test neither passed nor failed. */
 export class CannotRun extends Error {
   override readonly name = "CannotRun";
 }

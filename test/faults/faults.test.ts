@@ -1,4 +1,4 @@
-/** A few cycles of `npm run faults`, on the runtime that runs this test. */
+/** Runs a few cycles of `npm run faults` on the current runtime. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ownKind } from "../processes/sentinel_command.ts";
@@ -7,7 +7,7 @@ import { runTool } from "./external_command.ts";
 import { CannotRun } from "./fault.ts";
 import { FAULTS } from "./faults.ts";
 
-/** What needs no right of root and no tool of the machine; `npm run faults` has the others. */
+/** The faults that need neither root nor system tools. `npm run faults` runs the others too. */
 const CYCLES = bySize<Readonly<Record<string, number>>>({}, {
   kill: 3,
   idempotent: 3,
@@ -18,14 +18,14 @@ const CYCLES = bySize<Readonly<Record<string, number>>>({}, {
 });
 
 for (const [name, cycles] of Object.entries(CYCLES)) {
-  test(`${name}: ${cycles} of it leave every acknowledged record as it was`, async () => {
+  test(`fault ${name}: every acknowledged record is intact after ${cycles} cycles`, async () => {
     const fault = FAULTS.find((known) => known.name === name)!;
-    const figures = await fault.run({ kind: ownKind, cycles, seed: 2, onProgress: () => {} });
-    assert.ok(Object.values(figures).some((figure) => figure >= cycles), JSON.stringify(figures));
+    const stats = await fault.run({ kind: ownKind, cycles, seed: 2, onProgress: () => {} });
+    assert.ok(Object.values(stats).some((value) => value >= cycles), JSON.stringify(stats));
   });
 }
 
-test("a fault that the machine does not allow is told apart from one that found something", () => {
+test("runTool throws CannotRun if the command is missing or fails", () => {
   assert.throws(() => runTool("sentinel-no-such-tool", []), CannotRun);
   assert.throws(() => runTool("false", []), CannotRun);
   runTool("true", []);

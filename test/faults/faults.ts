@@ -8,7 +8,7 @@ import { syncErrors, writeErrors } from "./io_errors.ts";
 import { idempotentKills } from "./idempotent_kills.ts";
 import { killCycles } from "./kill_cycles.ts";
 
-/** Everything that `npm run faults` can do to a broker. */
+/** All faults that `npm run faults` can inject. */
 export const FAULTS: readonly Fault[] = [
   killCycles,
   idempotentKills,

@@ -1,16 +1,16 @@
 /**
- * A broker that was stopped cleanly and finds a disk without a byte of room: it starts, serves what is there, refuses
- * writes, may be stopped and started again, and takes writes when there is room. Both engines.
+ * Starts a cleanly stopped broker on a completely full disk. The broker must start, serve existing records, reject
+ * writes, survive another restart, and accept writes once space is freed. Covers both storage engines.
  */
 import assert from "node:assert/strict";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 import { type FileSystemKind, mountSmallDisk } from "./small_disk.ts";
 import { Writer } from "./writer.ts";
 
-/** Room for the tree's memtable and log beside the segments. */
+/** Leaves space for the LSM store's memtable and WAL in addition to the segments. */
 const DISK_MEBIBYTES = 40;
 const TOPICS = { "segments": "log", "tree": "lsm" } as const;
 const NAMES = Object.keys(TOPICS);
@@ -19,9 +19,9 @@ const SYSTEMS: readonly FileSystemKind[] = ["tmpfs", "ext4"];
 
 export const fullStart: Fault = {
   name: "enospc-start",
-  summary: "a start on a disk without any room, tmpfs and ext4: everything is read, writes come back with room",
+  summary: "start on a full tmpfs or ext4: all records are readable, writes resume when space is freed",
   cycles: 4,
-  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
+  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
     const random = new SeededRandom(seed);
     let acknowledged = 0;
     for (let done = 0; done < cycles; done++) {
@@ -30,7 +30,7 @@ export const fullStart: Fault = {
       const ledger = new Ledger();
       {
         await using broker = await startBroker({ kind, dataPath });
-        await makeTopics(broker);
+        await createTopics(broker);
         await write(broker, ledger, random, null);
         await stop(broker);
       }
@@ -46,9 +46,9 @@ export const fullStart: Fault = {
         }
         await stop(broker);
       }
-      await using again = await startBroker({ kind, dataPath });
-      await compareTopics(again, ledger, NAMES);
-      await again.kill();
+      await using restarted = await startBroker({ kind, dataPath });
+      await compareTopics(restarted, ledger, NAMES);
+      await restarted.kill();
       acknowledged += ledger.acknowledgedCount;
       onProgress(done + 1, `${acknowledged} records acknowledged`);
     }
@@ -56,7 +56,7 @@ export const fullStart: Fault = {
   },
 };
 
-async function makeTopics(broker: BrokerProcess): Promise<void> {
+async function createTopics(broker: BrokerProcess): Promise<void> {
   const client = await broker.connect();
   for (const [name, engine] of Object.entries(TOPICS)) {
     await client.createTopic(name, { partitions: 1, config: { "storage.engine": engine } });
@@ -64,7 +64,10 @@ async function makeTopics(broker: BrokerProcess): Promise<void> {
   client.close();
 }
 
-/** Records to each topic, each of which is answered so. Large ones: a file's last block may have room for a small one. */
+/**
+ * Produces to each topic and expects the error code `expected`, or success if null. The records are large because a
+ * small one might still fit into the last block of a file.
+ */
 async function write(broker: BrokerProcess, ledger: Ledger, random: SeededRandom, expected: string | null) {
   const writer = await Writer.open(broker, ledger);
   for (const name of NAMES) {

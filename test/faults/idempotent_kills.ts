@@ -1,26 +1,29 @@
-/** `kill -9` under idempotent producers that try until they are answered: every record once, in order. */
+/**
+ * Runs `kill -9` while idempotent producers retry until acknowledged. Every record must be stored exactly once, in
+ * order.
+ */
 import assert from "node:assert/strict";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { readPartition } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 import { IdempotentProducer } from "./idempotent_producer.ts";
 
-/** A topic of one partition in each engine. */
+/** One single-partition topic per storage engine. */
 const TOPICS = [{ topic: "orders", engine: "log" }, { topic: "orders-in-the-tree", engine: "lsm" }] as const;
 const PRODUCERS = 4;
-/** A fresh directory after so many: each comparison reads all that is there. */
+/** Cycles after which a fresh data directory is used, because verification reads all records. */
 const CYCLES_PER_DIRECTORY = 25;
 const RECORDS_MIN = 40;
 const RECORDS_SPREAD = 400;
 
-/** A cycle: producers go on where the last kill left them, some records, and the kill. */
+/** Each cycle starts the broker, lets the producers resume and produce more records, and kills the broker. */
 export const idempotentKills: Fault = {
   name: "idempotent",
-  summary: "kill -9 under idempotent Kafka producers; each record must be there once, and in order",
+  summary: "kill -9 under idempotent Kafka producers: each record is stored exactly once, in order",
   cycles: 100,
-  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
+  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
     const random = new SeededRandom(seed);
     let records = 0;
     let retries = 0;
@@ -30,7 +33,7 @@ export const idempotentKills: Fault = {
       const run = new Run(random);
       for (let cycle = 0; cycle < count; cycle++) {
         await using broker = await startBroker({ kind, dataPath: directory.path });
-        if (cycle === 0) await makeTopics(broker);
+        if (cycle === 0) await createTopics(broker);
         await run.produceUntilKilled(broker, RECORDS_MIN + random.below(RECORDS_SPREAD));
         done += 1;
         onProgress(done, `${records + run.acknowledged} records acknowledged`);
@@ -40,15 +43,15 @@ export const idempotentKills: Fault = {
       records += run.acknowledged;
       retries += run.retries;
     }
-    assert.ok(retries > 0, "no batch was sent twice, so nothing was proved");
+    assert.ok(retries > 0, "no batch was retried, so deduplication was not tested");
     return { kills: cycles, records, retries, lost: 0, duplicates: 0 };
   },
 };
 
-async function makeTopics(broker: BrokerProcess): Promise<void> {
+async function createTopics(broker: BrokerProcess): Promise<void> {
   const client = await broker.connect();
   for (const { topic, engine } of TOPICS) {
-    // Segments as small as may be: producers must outlive a roll.
+    // Use the minimum segment size, because producer state must survive a segment roll.
     const config = { "segment.bytes": "1048576", "storage.engine": engine };
     await client.createTopic(topic, { partitions: 1, config });
   }
@@ -70,11 +73,11 @@ class Run {
         topic,
         partition: 0,
         address: () => this.#address,
-        onAcknowledged: (offset, values) => this.#note(topic, offset, values),
+        onAcknowledged: (offset, values) => this.#recordAck(topic, offset, values),
       }, random);
     });
     this.#ended = Promise.all(this.#producers.map((producer) => producer.run()));
-    // Looked at where it is waited for.
+    // A failure is reported where `#ended` is awaited.
     this.#ended.catch(() => {});
   }
 
@@ -90,13 +93,15 @@ class Run {
       };
     });
     this.#address = broker.binary;
-    // A producer that has given up ends the run.
+    // A producer that fails aborts the run.
     await Promise.race([reached, this.#ended]);
     this.#address = null;
     await broker.kill();
   }
 
-  /** Everything gets its answer; then the log must hold what was sent, and nothing else. */
+  /**
+   * Waits until all batches are acknowledged, then verifies that the log contains exactly the records that were sent.
+   */
   async finish(broker: BrokerProcess): Promise<void> {
     this.#address = broker.binary;
     for (const producer of this.#producers) producer.stop();
@@ -106,9 +111,11 @@ class Run {
       const found = (await readPartition(client, topic, 0)).map(({ value }) =>
         new TextDecoder().decode(value ?? new Uint8Array())
       );
-      for (const [place, value] of this.#offsets) {
-        const [of, offset] = place.split(":");
-        if (of === topic) assert.equal(found[Number(offset)], value, `changed: ${place} was acknowledged otherwise`);
+      for (const [location, value] of this.#offsets) {
+        const [of, offset] = location.split(":");
+        if (of === topic) {
+          assert.equal(found[Number(offset)], value, `changed: ${location} differs from the acknowledged record`);
+        }
       }
       const senders = this.#producers.filter((_, number) => number % TOPICS.length === at);
       for (const { values } of senders) this.#compare(topic, values, found);
@@ -123,27 +130,27 @@ class Run {
   }
 
   #compare(topic: string, values: readonly string[], found: readonly string[]): void {
-    const mine = new Set(values);
-    const there = found.filter((value) => mine.has(value));
+    const sent = new Set(values);
+    const stored = found.filter((value) => sent.has(value));
     assert.equal(
-      new Set(there).size,
-      there.length,
-      `duplicate: ${there.length} records, not all different, in ${topic}`,
+      new Set(stored).size,
+      stored.length,
+      `duplicate: the ${stored.length} records in ${topic} are not all distinct`,
     );
     assert.equal(
-      there.length,
+      stored.length,
       values.length,
-      `lost: ${values.length} were acknowledged, ${there.length} are in ${topic}`,
+      `lost: ${values.length} were acknowledged, ${stored.length} are in ${topic}`,
     );
-    const wrong = there.findIndex((value, at) => value !== values[at]);
-    assert.equal(wrong, -1, `reordered: ${there[wrong]?.slice(0, 20)} in ${topic}`);
+    const wrong = stored.findIndex((value, at) => value !== values[at]);
+    assert.equal(wrong, -1, `reordered: ${stored[wrong]?.slice(0, 20)} in ${topic}`);
   }
 
-  #note(topic: string, offset: number, values: readonly string[]): void {
+  #recordAck(topic: string, offset: number, values: readonly string[]): void {
     for (const [at, value] of values.entries()) {
-      const place = `${topic}:${offset + at}`;
-      assert.equal(this.#offsets.get(place), undefined, `duplicate: ${place} was acknowledged twice`);
-      this.#offsets.set(place, value);
+      const location = `${topic}:${offset + at}`;
+      assert.equal(this.#offsets.get(location), undefined, `duplicate: ${location} was acknowledged twice`);
+      this.#offsets.set(location, value);
     }
     this.acknowledged += values.length;
     this.#onAcknowledged();

@@ -1,6 +1,6 @@
 /**
- * An idempotent producer as Kafka's clients are one: up to five batches under way, each with its sequence; after a failure
- * all that has no answer is sent again, in order, until the broker has it.
+ * An idempotent producer that behaves like Kafka's clients. It keeps up to five sequenced batches in flight. After a
+ * failure it resends all unacknowledged batches, in order, until the broker acknowledges them.
  */
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
@@ -20,22 +20,22 @@ const RETRY_MS = 5;
 export interface ProducedBatch {
   readonly sequence: number;
   readonly values: readonly string[];
-  /** Sent at least once before. */
+  /** Whether the batch was sent at least once. */
   wasSent: boolean;
-  /** Where it is; null: there is no answer yet. */
+  /** The base offset, or null until the batch is acknowledged. */
   offset: number | null;
 }
 
 export interface ProducerTarget {
   readonly topic: string;
   readonly partition: number;
-  /** Where the broker is now, `host:port`; null while there is none. */
+  /** Returns the broker's current `host:port`, or null if no broker is available. */
   readonly address: () => string | null;
-  /** The operator's, where the broker asks. */
+  /** The admin password, if the broker requires authentication. */
   readonly password?: string | undefined;
   readonly onAcknowledged: (offset: number, values: readonly string[]) => void;
-  /** Between new batches. Default: as fast as it can. */
-  readonly paceMs?: number;
+  /** Delay between new batches. Default: none. */
+  readonly sendIntervalMs?: number;
 }
 
 export class IdempotentProducer {
@@ -44,13 +44,13 @@ export class IdempotentProducer {
   readonly #random: SeededRandom;
   #producerId = -1;
   #sequence = 0;
-  /** Those without an answer, in order. */
-  #unanswered: ProducedBatch[] = [];
+  /** In send order. */
+  #unacknowledged: ProducedBatch[] = [];
   #connection: KafkaConnection | null = null;
   #isStopping = false;
-  /** Batches that were sent again. */
+  /** The number of times that a batch was resent. */
   retries = 0;
-  /** In the order of sending. */
+  /** In send order. */
   readonly batches: ProducedBatch[] = [];
 
   constructor(name: string, target: ProducerTarget, random: SeededRandom) {
@@ -59,16 +59,16 @@ export class IdempotentProducer {
     this.#random = random;
   }
 
-  /** Produces until it is stopped and everything has its answer. Fails when the broker breaks its promise. */
+  /** Produces until stopped and all batches are acknowledged. Throws if the broker returns a non-retriable error. */
   async run(): Promise<void> {
-    while (!this.#isStopping || this.#unanswered.length > 0) {
+    while (!this.#isStopping || this.#unacknowledged.length > 0) {
       const address = this.#target.address();
       const connection = address === null
         ? null
         : await KafkaConnection.open(address, this.#target.password).catch(() => null);
       this.#connection = connection;
-      // The broker may have moved since.
-      if (connection !== null && address === this.#target.address()) await this.#produceOver(connection);
+      // The address may have changed while connecting.
+      if (connection !== null && address === this.#target.address()) await this.#produceLoop(connection);
       connection?.close();
       await pause(RETRY_MS);
     }
@@ -78,66 +78,66 @@ export class IdempotentProducer {
     return this.batches.flatMap(({ values }) => values);
   }
 
-  /** The broker has moved: what has no answer yet is sent again, to where it is now. */
+  /** Call after the broker's address has changed. Unacknowledged batches are resent to the new address. */
   reconnect(): void {
     this.#connection?.close();
   }
 
-  /** It is stopped, and everything has its answer. */
+  /** True once the producer is stopped and all batches are acknowledged. */
   get isDone(): boolean {
-    return this.#isStopping && this.#unanswered.length === 0;
+    return this.#isStopping && this.#unacknowledged.length === 0;
   }
 
-  /** No new batches from now on. */
+  /** Stops creating new batches. */
   stop(): void {
     this.#isStopping = true;
   }
 
-  /** Gives up what has no answer yet. */
+  /** Stops, and abandons the unacknowledged batches. */
   close(): void {
     this.stop();
-    this.#unanswered = [];
+    this.#unacknowledged = [];
     this.reconnect();
   }
 
-  /** Until the connection fails or there is nothing left to do. */
-  async #produceOver(connection: KafkaConnection): Promise<void> {
-    if (this.#producerId < 0) await this.#begin(connection).catch(ignore);
+  /** Produces until the connection fails or nothing is left to send. */
+  async #produceLoop(connection: KafkaConnection): Promise<void> {
+    if (this.#producerId < 0) await this.#initProducerId(connection).catch(ignore);
     if (this.#producerId < 0) return;
-    const { paceMs } = this.#target;
+    const { sendIntervalMs } = this.#target;
     let isBroken = false;
-    const waiting = new Set<Promise<void>>();
-    const again = [...this.#unanswered];
+    const inFlight = new Set<Promise<void>>();
+    const resend = [...this.#unacknowledged];
     while (!isBroken) {
-      if (again.length === 0 && paceMs !== undefined) await pause(paceMs);
-      const batch = again.shift() ?? this.#next();
+      if (resend.length === 0 && sendIntervalMs !== undefined) await pause(sendIntervalMs);
+      const batch = resend.shift() ?? this.#next();
       if (batch !== null) {
         const sent = this.#send(connection, batch).catch((thrown: unknown) => {
           if (thrown instanceof assert.AssertionError) throw thrown;
           isBroken = true;
-        }).finally(() => waiting.delete(sent));
-        waiting.add(sent);
-      } else if (waiting.size === 0) break;
-      if (batch === null || waiting.size >= IN_FLIGHT_MAX) await Promise.race(waiting);
+        }).finally(() => inFlight.delete(sent));
+        inFlight.add(sent);
+      } else if (inFlight.size === 0) break;
+      if (batch === null || inFlight.size >= IN_FLIGHT_MAX) await Promise.race(inFlight);
     }
     connection.close();
-    await Promise.all(waiting);
+    await Promise.all(inFlight);
   }
 
-  async #begin(connection: KafkaConnection): Promise<void> {
+  async #initProducerId(connection: KafkaConnection): Promise<void> {
     const request = { transactionalId: null, transactionTimeoutMs: 0 };
     const { errorCode, producerId } = await connection.call(initProducerIdApi, 4, request);
     if (errorCode === KAFKA_ERRORS.NONE) this.#producerId = producerId;
   }
 
   #next(): ProducedBatch | null {
-    if (this.#isStopping || this.#unanswered.length >= IN_FLIGHT_MAX) return null;
+    if (this.#isStopping || this.#unacknowledged.length >= IN_FLIGHT_MAX) return null;
     const from = this.#sequence;
     const count = 1 + this.#random.below(RECORDS_MAX);
     this.#sequence += count;
     const values = Array.from({ length: count }, (_, at) => `${this.#name} ${from + at} `.padEnd(VALUE_BYTES, "."));
     const batch: ProducedBatch = { sequence: from, values, wasSent: false, offset: null };
-    this.#unanswered.push(batch);
+    this.#unacknowledged.push(batch);
     this.batches.push(batch);
     return batch;
   }
@@ -155,19 +155,20 @@ export class IdempotentProducer {
     const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!;
     if (errorCode === KAFKA_ERRORS.NONE) {
       batch.offset = baseOffset;
-      this.#unanswered = this.#unanswered.filter((other) => other !== batch);
+      this.#unacknowledged = this.#unacknowledged.filter((other) => other !== batch);
       onAcknowledged(baseOffset, batch.values);
       return;
     }
-    // Behind a batch that failed a later one is out of order; the first without an answer can be so only if one was lost.
-    const isFirst = this.#unanswered[0] === batch;
-    const isFinal = errorCode === KAFKA_ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER ? isFirst : !RETRIABLE.has(errorCode);
-    assert.ok(!isFinal, `lost: ${this.#name} is refused at sequence ${batch.sequence} with error ${errorCode}`);
+    // OUT_OF_ORDER_SEQUENCE_NUMBER is expected for batches that follow a failed one. For the oldest unacknowledged
+    // batch it means that the broker lost an acknowledged batch.
+    const isFirst = this.#unacknowledged[0] === batch;
+    const isFatal = errorCode === KAFKA_ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER ? isFirst : !RETRIABLE.has(errorCode);
+    assert.ok(!isFatal, `lost: ${this.#name} was rejected at sequence ${batch.sequence} with error ${errorCode}`);
     throw new Error(`error ${errorCode}`);
   }
 }
 
-/** What a broker that starts or stops may say. */
+/** Errors that a broker may return during startup or shutdown. */
 const RETRIABLE: ReadonlySet<number> = new Set([
   KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
   KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER,

@@ -1,45 +1,47 @@
-/** EIO on write and on fsync: that partition takes no more than is true, all others go on, a restart mends it. */
+/**
+ * EIO on write and on fsync. The affected partition must not acknowledge records, other partitions must continue, and a
+ * restart must recover it.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 import { failCalls, type FailingCall } from "./system_call_fault.ts";
 import { Writer } from "./writer.ts";
 
 const TOPICS = ["hit", "spared"];
 const SEGMENT = "00000000000000000000.log";
 
-/** Sends to both while the calls of one fail; how often that one refused. */
-async function sendThroughFault(broker: BrokerProcess, ledger: Ledger, random: SeededRandom): Promise<number> {
+/** Produces to both topics while the system calls of one fail. Returns the number of rejected requests. */
+async function sendDuringFault(broker: BrokerProcess, ledger: Ledger, random: SeededRandom): Promise<number> {
   const hit = await Writer.open(broker, ledger);
   const spared = await Writer.open(broker, ledger);
-  let refusals = 0;
+  let rejections = 0;
   for (let request = 0; request < 6; request++) {
     const [code, other] = await Promise.all([
       hit.send("hit", 0, { count: 1 + random.below(5), mayBeStored: true }),
       spared.send("spared", 0, { count: 1 + random.below(5) }),
     ]);
-    assert.equal(code, "storage_error", "A record was acknowledged whose bytes the disk refused");
-    assert.equal(other, null, "Another partition's disk works, and it was refused");
-    refusals += 1;
+    assert.equal(code, "storage_error", "A record was acknowledged although its write or sync failed");
+    assert.equal(other, null, "A write to an unaffected partition was rejected");
+    rejections += 1;
   }
   hit.close();
   spared.close();
-  return refusals;
+  return rejections;
 }
 
-function inputOutputErrors(name: string, calls: FailingCall): Fault {
+function ioErrors(name: string, calls: FailingCall): Fault {
   return {
     name,
-    summary:
-      `EIO on every ${calls} of one partition's segment: refused there, acknowledged elsewhere, whole after a restart`,
+    summary: `EIO on every ${calls} of one segment: only that partition rejects writes, and it recovers on restart`,
     cycles: 20,
-    async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
+    async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
       const random = new SeededRandom(seed);
-      let refusals = 0;
+      let rejections = 0;
       let failedCalls = 0;
       let acknowledged = 0;
       for (let done = 0; done < cycles; done++) {
@@ -52,35 +54,36 @@ function inputOutputErrors(name: string, calls: FailingCall): Fault {
             for (const topic of TOPICS) assert.equal(await writer.send(topic, 0, { count: 1 + random.below(9) }), null);
           }
           await using fault = await failCalls(broker.pid, calls, join(directory.path, "hit-0", SEGMENT));
-          refusals += await sendThroughFault(broker, ledger, random);
-          assert.ok(fault.failedCount > 0, "No call failed, so nothing was proved");
+          rejections += await sendDuringFault(broker, ledger, random);
+          assert.ok(fault.failedCount > 0, "No system call failed, so the fault was not tested");
           failedCalls += fault.failedCount;
           await fault.end();
-          // Never again until a restart, although the disk works: what the page cache holds need not be on the disk.
+          // After a failed sync the partition rejects writes until a restart, even though the disk works again, because
+          // data in the page cache may never have reached the disk.
           if (calls === "sync") assert.equal(await writer.send("hit", 0, { mayBeStored: true }), "storage_error");
-          // Reads of what is durable go on.
+          // Durable records remain readable.
           await compareTopics(broker, ledger, TOPICS, { mayBeOffline: true });
           assert.equal(broker.hasExited, false);
           writer.close();
           if (done % 2 === 0) await broker.kill();
           else await broker.stop();
         }
-        await using again = await startBroker({ kind, dataPath: directory.path });
-        await compareTopics(again, ledger, TOPICS);
-        const writer = await Writer.open(again, ledger);
+        await using restarted = await startBroker({ kind, dataPath: directory.path });
+        await compareTopics(restarted, ledger, TOPICS);
+        const writer = await Writer.open(restarted, ledger);
         for (const topic of TOPICS) {
-          assert.equal(await writer.send(topic, 0), null, "It does not write after a restart");
+          assert.equal(await writer.send(topic, 0), null, "A write was rejected after the restart");
         }
         writer.close();
-        await compareTopics(again, ledger, TOPICS);
-        await again.kill();
+        await compareTopics(restarted, ledger, TOPICS);
+        await restarted.kill();
         acknowledged += ledger.acknowledgedCount;
-        onProgress(done + 1, `${refusals} refusals, ${failedCalls} failed calls`);
+        onProgress(done + 1, `${rejections} rejections, ${failedCalls} failed calls`);
       }
-      return { cycles, refusals, failedCalls, acknowledged, lost: 0 };
+      return { cycles, refusals: rejections, failedCalls, acknowledged, lost: 0 };
     },
   };
 }
 
-export const writeErrors: Fault = inputOutputErrors("eio-write", "write");
-export const syncErrors: Fault = inputOutputErrors("eio-sync", "sync");
+export const writeErrors: Fault = ioErrors("eio-write", "write");
+export const syncErrors: Fault = ioErrors("eio-sync", "sync");

@@ -1,4 +1,4 @@
-/** A connection that speaks Kafka's frames: several requests under way, responses by correlation id. */
+/** A minimal Kafka protocol connection. It pipelines requests and matches responses by correlation id. */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Connection } from "../../src/platform/network.ts";
 import type { KafkaApi } from "../../src/protocols/kafka/wire/api.ts";
@@ -24,7 +24,7 @@ export class KafkaConnection {
     void this.#readResponses();
   }
 
-  /** `address`: `host:port`. With a password it signs in as the operator. */
+  /** Connects to `host:port`. With a password, it authenticates as the admin user. */
   static async open(address: string, password?: string): Promise<KafkaConnection> {
     const { network, pbkdf2 } = currentPlatform();
     const connection = new KafkaConnection(await network.connect(addressOf(address)));
@@ -37,7 +37,10 @@ export class KafkaConnection {
     return connection;
   }
 
-  /** The response; fails when the connection ends before it. Requests leave in the order of the calls. */
+  /**
+   * Sends a request and returns its response, or throws if the connection closes first. Requests are sent in call
+   * order.
+   */
   async call<Q extends AnySchema, A extends AnySchema>(
     api: KafkaApi<Q, A>,
     version: number,
@@ -58,20 +61,20 @@ export class KafkaConnection {
   }
 
   async #readResponses(): Promise<void> {
-    let left = new Uint8Array(0);
+    let buffered = new Uint8Array(0);
     try {
       while (true) {
         const bytes = await this.#connection.read();
         if (bytes === null) throw new Error("The broker closed the connection");
-        left = concatBytes([left, bytes]) as Uint8Array<ArrayBuffer>;
-        while (left.length >= 4) {
-          const view = new DataView(left.buffer, left.byteOffset);
+        buffered = concatBytes([buffered, bytes]) as Uint8Array<ArrayBuffer>;
+        while (buffered.length >= 4) {
+          const view = new DataView(buffered.buffer, buffered.byteOffset);
           const end = 4 + view.getInt32(0);
-          if (left.length < end) break;
+          if (buffered.length < end) break;
           const correlationId = view.getInt32(4);
-          this.#pending.get(correlationId)?.resolve(left.slice(0, end));
+          this.#pending.get(correlationId)?.resolve(buffered.slice(0, end));
           this.#pending.delete(correlationId);
-          left = left.slice(end);
+          buffered = buffered.slice(end);
         }
       }
     } catch (thrown) {

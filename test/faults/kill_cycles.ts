@@ -1,25 +1,28 @@
-/** `kill -9` under load, again and again: what was acknowledged is there. */
+/** Repeatedly runs `kill -9` under load. Every acknowledged record must survive. */
 import { setTimeout as pause } from "node:timers/promises";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "../processes/load.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import type { Fault, FaultFigures, FaultRun } from "./fault.ts";
+import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 
-/** A fresh directory after so many: each start compares all that is there, and that must stay quick. */
+/** Cycles after which a fresh data directory is used, because every startup verifies all records and must stay fast. */
 const CYCLES_PER_DIRECTORY = 10;
 const RECORDS_MIN = 50;
 const RECORDS_SPREAD = 500;
-/** One cycle in so many also kills the next start, somewhere between the runtime's first step and the recovery's end. */
+/** One in this many cycles also kills the broker during startup, at a random point before recovery completes. */
 const KILLED_START_ONE_IN = 4;
 
-/** A cycle: a start, the comparison with all before, load from seven producers over both faces, and the kill. */
+/**
+ * Each cycle starts the broker, verifies all earlier records, runs seven producers over two protocols, and kills the
+ * broker.
+ */
 export const killCycles: Fault = {
   name: "kill",
-  summary: "kill -9 under load; every acknowledged record must be there after each start",
+  summary: "kill -9 under load: every acknowledged record is present after each restart",
   cycles: 200,
-  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> {
+  async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
     const random = new SeededRandom(seed);
     let acknowledged = 0;
     let killedStarts = 0;

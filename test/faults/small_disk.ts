@@ -1,4 +1,4 @@
-/** A file system of a few megabytes, which can be filled. Needs the rights of root. */
+/** A file system of a few megabytes that a test can fill. Requires root. */
 import { mkdir, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -7,19 +7,19 @@ import { runTool } from "./external_command.ts";
 export type FileSystemKind = "tmpfs" | "ext4";
 
 export interface SmallDisk extends AsyncDisposable {
-  /** Where a broker's data may lie. */
+  /** A path on the file system for the broker's data directory. */
   readonly dataPath: string;
-  /** Takes what the ballast took: writes have room again. */
+  /** Deletes the ballast file, which frees space for writes. */
   release(): Promise<void>;
-  /** Puts the ballast back. */
+  /** Recreates the ballast file. */
   load(): Promise<void>;
-  /** Lets the ballast take every byte that is left. */
+  /** Grows the ballast file until no space is left. */
   fill(): Promise<void>;
-  /** Of ext4, which nobody has open: all that was not synced is gone, and the journal is replayed. */
+  /** Discards all unsynced data and remounts, which replays the journal. Requires ext4 and no open files. */
   losePower(): void;
 }
 
-/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: how xfstests cuts the power. */
+/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, which is how xfstests simulates a power loss. */
 const SHUT_DOWN =
   "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))";
 const BALLAST_BYTES = 3 * 1024 * 1024;
@@ -48,11 +48,12 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
     dataPath: join(path, "data"),
     release: () => rm(ballast),
     load,
-    fill: () => takeAll(ballast),
+    fill: () => fillDisk(ballast),
     losePower() {
       runTool("python3", ["-c", SHUT_DOWN, path]);
       runTool("umount", [path]);
-      // Another mount namespace may still hold the file system that was shut down: the same image would give it again.
+      // Another mount namespace may still hold the file system that was shut down, and mounting the same image would
+      // reuse it. Mount a copy instead.
       runTool("cp", [image, `${image}.copy`]);
       runTool("mv", [`${image}.copy`, image]);
       runTool("mount", ["-o", "loop", image, path]);
@@ -64,13 +65,13 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
   };
 }
 
-/** Appends to a file until nothing is taken, in ever smaller pieces. */
-async function takeAll(path: string): Promise<void> {
+/** Appends ever smaller chunks to a file until the file system is full. */
+async function fillDisk(path: string): Promise<void> {
   const file = await open(path, "a");
   try {
     for (const bytes of [1024 * 1024, 4_096, 1]) {
-      while (await takes(() => file.write(new Uint8Array(bytes)))) {
-        // There was room for it.
+      while (await tryWrite(() => file.write(new Uint8Array(bytes)))) {
+        // Repeat until ENOSPC.
       }
     }
   } finally {
@@ -78,7 +79,7 @@ async function takeAll(path: string): Promise<void> {
   }
 }
 
-async function takes(write: () => Promise<unknown>): Promise<boolean> {
+async function tryWrite(write: () => Promise<unknown>): Promise<boolean> {
   try {
     await write();
     return true;

@@ -1,4 +1,4 @@
-/** System calls of a running process that fail as told (`strace --inject`), for one file only, and only for a while. */
+/** Temporarily fails system calls of a running process on one file, using `strace --inject`. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { HANG_MS_MAX } from "../test_timeout.ts";
@@ -12,28 +12,30 @@ const CALLS = {
 export type FailingCall = keyof typeof CALLS;
 
 export interface SystemCallFault extends AsyncDisposable {
-  /** How many calls have failed so far. */
+  /** The number of calls that have failed so far. */
   readonly failedCount: number;
-  /** The calls work again. */
+  /** Stops injecting failures. */
   end(): Promise<void>;
 }
 
-/** From now on these calls on `path` fail with EIO in all threads of the process. */
+/** Makes the given calls on `path` fail with EIO in all threads of the process. */
 export async function failCalls(pid: number, calls: FailingCall, path: string): Promise<SystemCallFault> {
   const names = CALLS[calls];
   const args = ["-f", "-p", String(pid), "-P", path, "-e", `trace=${names}`, "-e", `inject=${names}:error=EIO`];
   const child: ChildProcess = spawn("strace", args, { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
-  child.stderr!.on("data", (chunk: Uint8Array) => said += new TextDecoder().decode(chunk));
+  let stderr = "";
+  child.stderr!.on("data", (chunk: Uint8Array) => stderr += new TextDecoder().decode(chunk));
   const exited = once(child, "exit").then(() => true, () => true);
   const failed = once(child, "error").then(([error]) => error as Error);
   const endMs = performance.now() + HANG_MS_MAX;
-  while (!/attached/.test(said)) {
+  while (!/attached/.test(stderr)) {
     const data = once(child.stderr!, "data").then(() => null);
     const ended = await Promise.race([failed, exited, data]);
     if (ended !== null || performance.now() > endMs) {
       child.kill("SIGKILL");
-      throw new CannotRun(`strace cannot attach to a process: ${ended instanceof Error ? ended.message : said.trim()}`);
+      throw new CannotRun(
+        `strace cannot attach to the process: ${ended instanceof Error ? ended.message : stderr.trim()}`,
+      );
     }
   }
   let isEnded = false;
@@ -45,7 +47,7 @@ export async function failCalls(pid: number, calls: FailingCall, path: string): 
   };
   return {
     get failedCount() {
-      return said.split("(INJECTED)").length - 1;
+      return stderr.split("(INJECTED)").length - 1;
     },
     end,
     [Symbol.asyncDispose]: end,

@@ -1,11 +1,11 @@
-/** One producer that goes on after a refusal, and notes what it was told. */
+/** A producer that continues after errors and records every outcome in a ledger. */
 import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { BrokerProcess } from "../processes/broker_process.ts";
 import type { Ledger } from "../processes/ledger.ts";
 
 const encoder = new TextEncoder();
-let writersMade = 0;
+let writerCount = 0;
 
 export class Writer {
   readonly #client: NativeClient;
@@ -14,10 +14,10 @@ export class Writer {
   #sentCount = 0;
 
   private constructor(client: NativeClient, ledger: Ledger) {
-    writersMade += 1;
+    writerCount += 1;
     this.#client = client;
     this.#ledger = ledger;
-    this.#name = `w${writersMade}`;
+    this.#name = `w${writerCount}`;
   }
 
   static async open(broker: BrokerProcess, ledger: Ledger): Promise<Writer> {
@@ -25,8 +25,8 @@ export class Writer {
   }
 
   /**
-   * Produces `count` records of so many characters. The code of the refusal, or null: acknowledged. `mayBeStored`: a
-   * refusal does not say that the records are not there (a sync that failed leaves that open).
+   * Produces `count` records of `chars` characters each. Returns the error code, or null if they were acknowledged. Set
+   * `mayBeStored` if an error does not imply that the records are absent, as after a failed sync.
    */
   async send(
     topic: string,

@@ -1,13 +1,14 @@
 /**
- * Producers of librdkafka, Java and franz-go go on while the nodes of a cluster are restarted in turn. By name also while
- * leaders fail, with `request.timeout.ms=1000`. It prints how long each got no answer.
+ * Verifies that librdkafka, Java and franz-go producers keep working during a rolling restart. When run by name, the
+ * suite also injects leader failures, with `request.timeout.ms=1000`. Prints how long each producer went without a
+ * response.
  */
 import { join } from "node:path";
 import process from "node:process";
 import { ROOT } from "../../tools/paths.mjs";
 import type { ProducerCommand } from "../faults/cluster/producer_program.ts";
-import { type ClusterFaultOptions, strikeClusters } from "../faults/cluster/cluster_faults.ts";
-import { CUTS, FREEZE, KILL, RESTART, STOP } from "../faults/cluster/node_faults.ts";
+import { type ClusterFaultOptions, runClusterFaults } from "../faults/cluster/cluster_faults.ts";
+import { FREEZE, KILL, NETWORK_PARTITIONS, RESTART, STOP } from "../faults/cluster/node_faults.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
@@ -41,19 +42,23 @@ function prepare(cache: string): readonly ProducerCommand[] {
   ];
 }
 
-function strike(what: string, cycles: number, options: ClusterFaultOptions): Promise<void> {
+function injectFaults(what: string, cycles: number, options: ClusterFaultOptions): Promise<void> {
   return check(what, async () => {
-    const figures = await strikeClusters({ kind: "bun", cycles, seed: 1, onProgress: () => {} }, options);
+    const figures = await runClusterFaults({ kind: "bun", cycles, seed: 1, onProgress: () => {} }, options);
     for (const [figure, value] of Object.entries(figures)) console.log(`${String(value).padStart(14)} ${figure}`);
   });
 }
 
 await runChecks(async () => {
   const all = prepare(cacheDirectory());
-  await strike("nodes are restarted in turn", RESTARTS, { faults: [RESTART], programs: all });
+  await injectFaults("rolling restart", RESTARTS, { faults: [RESTART], programs: all });
   if (!IS_NAMED) return;
   const programs = all.filter(({ name }) => name !== "franz-go")
     .map((program) => ({ ...program, env: { ...process.env, ...program.env, REQUEST_TIMEOUT_MS: "1000" } }));
-  await strike("leaders end", 20, { faults: [KILL, STOP], programs });
-  await strike("leaders fall silent", 16, { faults: [FREEZE, ...CUTS], network: "proxies", programs });
+  await injectFaults("leaders are killed or stopped", 20, { faults: [KILL, STOP], programs });
+  await injectFaults("leaders are frozen or partitioned", 16, {
+    faults: [FREEZE, ...NETWORK_PARTITIONS],
+    network: "proxies",
+    programs,
+  });
 });

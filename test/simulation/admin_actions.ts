@@ -1,11 +1,15 @@
-/** Making, deleting and changing topics. Nothing else uses the name meanwhile, so that what is known of it stays known. */
+/**
+ * Creates, deletes and alters topics. Each action holds the topic name exclusively, so that the model stays accurate.
+ */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { Durability } from "../../src/cluster/commit_policy.ts";
-import { type ClientActor, isRefusal } from "./client_actor.ts";
+import { type ClientActor, isDefiniteFailure } from "./client_actor.ts";
 import { TopicModel, type TopicSlot } from "./model.ts";
 
-/** Tombstones outlive a run, clock jumps and all: what a reader must find is then easy to say. */
+/**
+ * Tombstones are retained for longer than any run, including clock jumps. This keeps the expected read results simple.
+ */
 const COMPACTION = {
   "cleanup.policy": "compact",
   "min.cleanable.dirty.ratio": "0",
@@ -29,9 +33,9 @@ export async function administer(
     else if (action === "delete") await remove(actor, client, slot);
     else await alter(actor, client, slot, random);
   } catch (thrown) {
-    // What is not known to have been refused may still happen.
-    if (!isRefusal(thrown)) actor.world.model.retire(slot);
-    actor.noteFailure(thrown);
+    // Unless the request was definitely rejected, it may still take effect later.
+    if (!isDefiniteFailure(thrown)) actor.world.model.retire(slot);
+    actor.onFailure(thrown);
   } finally {
     slot.isExclusive = false;
   }
@@ -67,18 +71,24 @@ async function create(
   });
   const { topicId, partitions: described } = await client.describeTopic(slot.name);
   if (described.length !== partitions || described.some(({ start, end }) => start !== 0 || end !== 0)) {
-    world.violate("I43", `the new topic ${slot.name} is not ${partitions} empty partitions`);
+    world.violate("I43", `new topic ${slot.name} does not have ${partitions} empty partitions`);
   }
-  world.probes.sometimes("a topic was made again under its old name", slot.hadTopic);
-  world.probes.sometimes("a topic in the tree was made", engine === "lsm");
-  slot.topic = new TopicModel(slot.name, topicId, { partitions, durability, isRetained, isCompacted, engine });
+  world.probes.sometimes("a topic was recreated", slot.hadTopic);
+  world.probes.sometimes("an LSM topic was created", engine === "lsm");
+  slot.topic = new TopicModel(slot.name, topicId, {
+    partitions,
+    durability,
+    hasRetention: isRetained,
+    isCompacted,
+    engine,
+  });
   slot.hadTopic = true;
 }
 
 async function remove({ world }: ClientActor, client: NativeClient, slot: TopicSlot): Promise<void> {
   await client.deleteTopic(slot.name);
   for (let partition = 0; partition < slot.topic!.partitions.length; partition++) {
-    world.model.damagedDirectories.delete(`${slot.name}-${partition}`);
+    world.model.corruptDirectories.delete(`${slot.name}-${partition}`);
     world.node.failedSyncs.delete(`${slot.name}-${partition}`);
   }
   slot.topic = null;
@@ -99,9 +109,10 @@ async function alter(
     return;
   }
   const durability = random.pick(["fsync", "interval", "os"] as const);
-  // A laxer level counts from the moment of asking, a stricter one from the answer.
+  // A weaker durability level may apply as soon as the request is sent. A stronger one is only guaranteed after the
+  // response.
   if (durability !== "fsync") topic.setDurability(durability);
   await client.alterTopic(slot.name, { config: { durability } });
   topic.setDurability(durability);
-  world.probes.sometimes("a topic's settings were changed");
+  world.probes.sometimes("a topic config was changed");
 }

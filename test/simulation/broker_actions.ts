@@ -1,15 +1,18 @@
-/** What native frames have no message for, asked of the broker itself: If-Match and DeleteRecords. */
+/** Operations that the native protocol lacks, called directly on the broker: If-Match appends and DeleteRecords. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { type ClientActor, isRefusal } from "./client_actor.ts";
+import { type ClientActor, isDefiniteFailure } from "./client_actor.ts";
 import type { PartitionModel } from "./model.ts";
-import { noteProduced, noteRefusal } from "./outcomes.ts";
+import { recordAck, recordError } from "./outcomes.ts";
 
-export const GONE = Symbol("the process has died");
+export const HALTED = Symbol("process halted");
 
-/** The outcome of a call into a process that may die under it. */
-export async function unlessGone<Result>(work: Promise<Result>, halted: Promise<void>): Promise<Result | typeof GONE> {
-  return await Promise.race([work, halted.then((): typeof GONE => GONE)]);
+/** Returns the result of a call into a simulated process, or `HALTED` if the process dies first. */
+export async function unlessHalted<Result>(
+  work: Promise<Result>,
+  halted: Promise<void>,
+): Promise<Result | typeof HALTED> {
+  return await Promise.race([work, halted.then((): typeof HALTED => HALTED)]);
 }
 
 export async function trim(actor: ClientActor, partition: PartitionModel, random: SimulatedRandom): Promise<void> {
@@ -17,19 +20,19 @@ export async function trim(actor: ClientActor, partition: PartitionModel, random
   const { running } = world.node;
   if (running === null) return;
   const offset = random.between(partition.logStart, Math.max(partition.logStart, partition.highWatermark));
-  partition.trimAskedMax = Math.max(partition.trimAskedMax, offset);
+  partition.trimRequestedMax = Math.max(partition.trimRequestedMax, offset);
   try {
     const { topic } = partition;
-    const start = await unlessGone(
+    const start = await unlessHalted(
       running.broker.deleteRecordsBefore(topic.name, partition.partition, offset),
       running.process.disk.halted,
     );
-    if (start === GONE) return;
-    if (start < offset) world.violate("I26", `${partition.name} was trimmed to ${offset} and starts at ${start}`);
-    world.probes.sometimes("a trim moved the log start", start > partition.logStart);
+    if (start === HALTED) return;
+    if (start < offset) world.violate("I26", `${partition.name} was trimmed to ${offset} but starts at ${start}`);
+    world.probes.sometimes("a trim advanced the log start offset", start > partition.logStart);
     partition.logStart = Math.max(partition.logStart, start);
   } catch (thrown) {
-    noteRefusal(world, thrown);
+    recordError(world, thrown);
   }
 }
 
@@ -44,7 +47,7 @@ export async function appendIfMatch(
   const { topic } = partition;
   const end = running.broker.ownPartitions(topic.name)[partition.partition]?.end ?? 0;
   const expectedOffset = random.chance(2, 3) ? end : random.below(end + 3);
-  // Not over a connection, so in no order with what goes over one.
+  // The call bypasses the client's connection, so it is not ordered with the requests on that connection.
   const { sent, record } = world.model.newRecord(
     random,
     {
@@ -62,31 +65,31 @@ export async function appendIfMatch(
   const isStrict = topic.durability === "fsync";
   const { powerLosses } = world.node;
   try {
-    const outcomes = await unlessGone(
+    const outcomes = await unlessHalted(
       running.broker.produceRecords(topic.name, [{ record, partition: partition.partition }], {
         acks: "all",
         expectedOffset,
       }),
       running.process.disk.halted,
     );
-    if (outcomes === GONE) return;
+    if (outcomes === HALTED) return;
     const outcome = outcomes[0]!;
     if (!outcome.ok) throw outcome.error;
     if (outcome.ack.first !== expectedOffset) {
       world.violate("I15", `${partition.name}: If-Match ${expectedOffset} was appended at ${outcome.ack.first}`);
     }
-    world.probes.sometimes("an append with the right If-Match");
-    noteProduced(world, partition, [sent], {
+    world.probes.sometimes("an If-Match append succeeded");
+    recordAck(world, partition, [sent], {
       ...outcome.ack,
-      isStrict: isStrict && topic.durability === "fsync",
+      isDurable: isStrict && topic.durability === "fsync",
       powerLosses,
     });
   } catch (thrown) {
-    if (isRefusal(thrown, 1)) sent.outcome = "refused";
+    if (isDefiniteFailure(thrown, 1)) sent.outcome = "rejected";
     world.probes.sometimes(
-      "an append with a wrong If-Match",
+      "an If-Match append was rejected",
       thrown instanceof SentinelError && thrown.code === "offset_mismatch",
     );
-    noteRefusal(world, thrown);
+    recordError(world, thrown);
   }
 }

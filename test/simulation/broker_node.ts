@@ -1,4 +1,6 @@
-/** The broker's process: it starts, dies, loses its power and starts again, over what its disk holds. */
+/**
+ * The lifecycle of the simulated broker process: startup, shutdown, kills and power losses on one persistent volume.
+ */
 import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
@@ -20,7 +22,7 @@ import type { World } from "./world.ts";
 export const BROKER_ADDRESS = { host: "broker", port: 9092 };
 export const DATA_PATH = "/data";
 const RESTART_MS = 500;
-/** Often enough that each run of some seconds has passes, and a restart in the middle of one. */
+/** Short enough that a run of a few seconds includes several scrub passes, and restarts in the middle of a pass. */
 const SCRUB_PERIOD_MS = 1_000;
 const SCRUB_CHECK_MS = 700;
 const STOP_DEADLINE_MS = 5_000;
@@ -34,92 +36,98 @@ export interface RunningBroker {
 export class BrokerNode {
   running: RunningBroker | null = null;
   process: SimulatedProcess | null = null;
-  /** Partitions, as `topic-partition/`, whose log had a sync that failed since the last start. */
+  /** Directory names of the logs that had a failed sync since the last startup. */
   readonly failedSyncs = new Set<string>();
-  /** Since the last start the device has failed in a way that a log may answer with "no writes until a restart". */
+  /** Whether a disk error since the last startup allows a log to reject writes until the next restart. */
   needsRestart = false;
-  /** The disk is full, or descriptors are scarce: a start under it may leave partitions offline until the next one. */
-  isScarce = false;
-  /** Starts so far; tells what belongs to an earlier life. */
-  life = 0;
-  /** What was answered before the newest of them may have been lost in it. */
+  /**
+   * Whether disk space or file descriptors are exhausted. A startup in that state may leave partitions offline until
+   * the next restart.
+   */
+  isExhausted = false;
+  /** The number of startups so far. Identifies the current process. */
+  bootCount = 0;
+  /** The number of power losses so far. A response that predates the latest one may describe data that was lost. */
   powerLosses = 0;
-  readonly pace: ScheduledLatency;
+  readonly latency: ScheduledLatency;
   readonly #world: World;
-  #lastEnd: "stop" | "kill" | "power" | null = null;
+  #lastExit: "stop" | "kill" | "power" | null = null;
 
   constructor(world: World) {
     this.#world = world;
-    this.pace = new ScheduledLatency(world.scheduler, world.random.stream("disk"), world.configuration.diskTiming);
+    this.latency = new ScheduledLatency(world.scheduler, world.random.stream("disk"), world.configuration.diskTiming);
   }
 
-  /** Begins a start; `running` says when it is over. */
+  /** Starts the broker. `running` is set when startup completes. */
   start(): void {
     const world = this.#world;
-    this.life += 1;
-    // Below fsync, a start may find less than was answered.
+    this.bootCount += 1;
+    // With durability weaker than fsync, acknowledged state may be missing after a restart.
     if (world.configuration.durability !== "fsync") {
       world.groups.forget();
       world.leases.forget();
     }
     this.failedSyncs.clear();
-    world.scrub.begin();
-    this.needsRestart = this.isScarce;
+    world.scrub.reset();
+    this.needsRestart = this.isExhausted;
     const process = startProcess({
       scheduler: world.scheduler,
       networks: world.networks,
       hostName: BROKER_ADDRESS.host,
       volume: world.volume,
-      latency: this.pace,
-      random: world.random.stream(`broker ${this.life}`),
+      latency: this.latency,
+      random: world.random.stream(`broker ${this.bootCount}`),
       pieceBytesMax: world.configuration.pieceBytesMax,
       onEffect: ({ number, operation }) =>
         world.scheduler.trace.record(world.scheduler.nowUs, `effect ${operation}`, number),
     });
     this.process = process;
-    process.disk.faults.onTriggered = (fault) => this.#noteFault(fault.operation);
+    process.disk.faults.onTriggered = (fault) => this.#onDiskFault(fault.operation);
     process.disk.faults.onReported = ({ operation }, path) => {
       if (operation === "sync" && path.endsWith(".log")) this.failedSyncs.add(path.split("/").at(-2)!);
     };
     void world.guard(() => this.#boot(process));
   }
 
-  /** Begins or ends a time without room or descriptors. */
-  setScarce(isScarce: boolean): void {
-    this.isScarce = isScarce;
-    if (isScarce && this.running === null) this.needsRestart = true;
+  /** Marks the start or end of a period without disk space or file descriptors. */
+  setExhausted(isExhausted: boolean): void {
+    this.isExhausted = isExhausted;
+    if (isExhausted && this.running === null) this.needsRestart = true;
   }
 
-  /** The process is gone between two effects; what it wrote is in the page cache. */
+  /** Kills the process between two disk operations. Its writes survive in the page cache. */
   kill(): void {
-    this.#end(this.#world.networks.delayUs());
-    this.#lastEnd = "kill";
+    this.#halt(this.#world.networks.delayUs());
+    this.#lastExit = "kill";
   }
 
-  /** The host loses its power, with what no sync has covered. */
+  /** Simulates a power loss, which may discard any unsynced data. */
   losePower(loss: PowerLoss): void {
     const world = this.#world;
     this.powerLosses += 1;
-    // The host comes back after some seconds; until then its peers hear nothing.
-    this.#end(3_000_000);
-    world.probes.sometimes("a power loss took pending changes", pendingSequences(world.volume).length > 0);
+    // Peers notice the broken connections only when the host comes back, a few seconds later.
+    this.#halt(3_000_000);
+    world.probes.sometimes(
+      "a power loss occurred with pending disk changes",
+      pendingSequences(world.volume).length > 0,
+    );
     world.volume = afterPowerLoss(world.volume, loss);
     for (const partition of world.model.partitions()) {
       world.probes.sometimes(
-        "a power loss took records that were not synced",
-        partition.known.size > 0 && maxOf(partition.known.keys()) >= partition.strictEnd,
+        "a power loss occurred with unsynced records",
+        partition.known.size > 0 && maxOf(partition.known.keys()) >= partition.durableEnd,
       );
       partition.losePower();
     }
-    this.#lastEnd = "power";
+    this.#lastExit = "power";
   }
 
-  /** A stop as SIGTERM asks for. Resolves when the process has ended. */
+  /** Shuts down gracefully, as on SIGTERM. Resolves when the process has exited. */
   async stop(): Promise<void> {
     const { running } = this;
     if (running === null) return;
     const { process, broker } = running;
-    // A log that takes no more writes gets no clean mark.
+    // A failed log does not get a clean shutdown marker.
     const hadFailed = [...broker.topicNames(), OFFSETS_TOPIC].some((name) =>
       (broker.describeTopic(name)?.partitions ?? []).some(({ offline }) => offline !== undefined)
     );
@@ -131,17 +139,17 @@ export class BrokerNode {
     await Promise.race([stopping, process.disk.halted]);
     if (process.disk.isHalted) return;
     const hasFailed = hadFailed || this.needsRestart;
-    this.#end(this.#world.networks.delayUs());
-    this.#lastEnd = hasFailed ? "kill" : "stop";
+    this.#halt(this.#world.networks.delayUs());
+    this.#lastExit = hasFailed ? "kill" : "stop";
   }
 
-  /** Everything on the disk is as a clean stop leaves it. */
+  /** Whether the disk is in the state that a clean shutdown leaves. */
   get hasStoppedCleanly(): boolean {
-    return this.process === null && this.#lastEnd === "stop";
+    return this.process === null && this.#lastExit === "stop";
   }
 
-  /** Waits until the broker serves; false when it does not within `waitMs`. */
-  async isUp(waitMs: number): Promise<boolean> {
+  /** Waits until the broker is running. Returns false after `waitMs`. */
+  async waitUntilUp(waitMs: number): Promise<boolean> {
     for (let waited = 0; waited < waitMs; waited += 50) {
       if (this.running !== null) return true;
       await this.#world.sleep(50);
@@ -149,9 +157,9 @@ export class BrokerNode {
     return this.running !== null;
   }
 
-  #end(noticeUs: number): void {
+  #halt(noticeUs: number): void {
     if (this.running === null && this.process !== null) {
-      this.#world.probes.sometimes("a crash while a start was under way");
+      this.#world.probes.sometimes("the broker crashed during startup");
     }
     this.running = null;
     this.process?.halt(noticeUs);
@@ -187,12 +195,12 @@ export class BrokerNode {
       this.running = { process, broker, listener };
     } catch (thrown) {
       if (process.disk.isHalted) return;
-      // A start may fail because the disk does; then the host starts it again.
+      // A disk fault may make startup fail. In that case, retry as a process supervisor would.
       if (!this.needsRestart || !(thrown instanceof Error) || thrown.name === "AssertionError") {
-        world.violate("I52", `the broker does not start: ${thrown instanceof Error ? thrown.stack : thrown}`);
+        world.violate("I52", `the broker failed to start: ${thrown instanceof Error ? thrown.stack : thrown}`);
         return;
       }
-      this.#end(world.networks.delayUs());
+      this.#halt(world.networks.delayUs());
       await world.sleep(RESTART_MS);
       if (this.process === null) this.start();
     }
@@ -203,14 +211,14 @@ export class BrokerNode {
     const { clock, compression, network } = process.platform;
     const onInternalError = (error: SentinelError): void => {
       const cause = error.cause ?? error;
-      world.violate("I48", `an internal error: ${cause instanceof Error ? cause.stack ?? cause.message : cause}`);
+      world.violate("I48", `internal error: ${cause instanceof Error ? cause.stack ?? cause.message : cause}`);
     };
     const kafkaHandlers = new HandlerRegistry(KAFKA_HANDLERS);
     return BinaryListener.open({
       network,
       clock,
       address: BROKER_ADDRESS,
-      limits: boundsOf(world.configuration),
+      limits: connectionLimitsOf(world.configuration),
       log: () => {},
       openNativeSession: () =>
         new NativeSession({
@@ -228,33 +236,33 @@ export class BrokerNode {
   #checkReport(report: OpenReport): void {
     const { probes, model } = this.#world;
     const violate = (invariant: string, detail: string): void => this.#world.violate(invariant, detail);
-    probes.sometimes("a tail was cut at a start", report.truncatedBytes > 0);
-    probes.sometimes("a start after a clean stop", this.#lastEnd === "stop");
-    probes.sometimes("a start after a kill", this.#lastEnd === "kill");
-    probes.sometimes("a start after a power loss", this.#lastEnd === "power");
-    if (this.#lastEnd === "stop" && report.truncatedBytes > 0) {
-      violate("I44", `a start after a clean stop cut ${report.truncatedBytes} bytes`);
+    probes.sometimes("recovery truncated a tail", report.truncatedBytes > 0);
+    probes.sometimes("a startup followed a clean shutdown", this.#lastExit === "stop");
+    probes.sometimes("a startup followed a kill", this.#lastExit === "kill");
+    probes.sometimes("a startup followed a power loss", this.#lastExit === "power");
+    if (this.#lastExit === "stop" && report.truncatedBytes > 0) {
+      violate("I44", `startup after a clean shutdown truncated ${report.truncatedBytes} bytes`);
     }
-    const left = report.setAside.find((name) => name.startsWith(`${LSM_DIRECTORY}/`));
-    if (left !== undefined) violate("I43", `the tree has records that no topic knows: ${left}`);
-    const isDamaged = model.damagedDirectories.size > 0;
-    if (report.offline.length > 0 && !isDamaged && !this.needsRestart) {
-      violate("I44", `nothing was damaged, and a partition is offline: ${report.offline[0]!.message}`);
+    const orphaned = report.setAside.find((name) => name.startsWith(`${LSM_DIRECTORY}/`));
+    if (orphaned !== undefined) violate("I43", `the LSM store has records that belong to no topic: ${orphaned}`);
+    const isCorrupt = model.corruptDirectories.size > 0;
+    if (report.offline.length > 0 && !isCorrupt && !this.needsRestart) {
+      violate("I44", `a partition is offline although no corruption was injected: ${report.offline[0]!.message}`);
     }
-    probes.sometimes("a damaged log was told", report.offline.length > 0 && isDamaged);
+    probes.sometimes("a corrupt log was reported", report.offline.length > 0 && isCorrupt);
   }
 
-  #noteFault(operation: string): void {
+  #onDiskFault(operation: string): void {
     const { probes } = this.#world;
     this.needsRestart = true;
-    if (operation === "write") probes.sometimes("a failed write was met");
-    if (operation === "read") probes.sometimes("a failed read was met");
-    if (operation === "sync") probes.sometimes("a failed sync was met");
+    if (operation === "write") probes.sometimes("a write failed");
+    if (operation === "read") probes.sometimes("a read failed");
+    if (operation === "sync") probes.sometimes("a sync failed");
   }
 }
 
-/** The bounds that this run's broker keeps on each connection. */
-function boundsOf(
+/** Returns the per-connection limits of this run. */
+function connectionLimitsOf(
   { connectionRequestsInFlightMax, connectionBytesMax }: SwarmConfiguration,
 ): Pick<ConnectionLimits, "connectionRequestsInFlightMax" | "connectionBytesMax"> {
   return { connectionRequestsInFlightMax, connectionBytesMax };

@@ -1,4 +1,4 @@
-/** A client of the simulated world: it decides online what to do next, and tells the checkers what it sees. */
+/** A simulated client. It picks its next action at random and reports its observations to the checkers. */
 import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import type { SimulatedHost } from "../../adapters/simulation/network.ts";
@@ -8,9 +8,9 @@ import { connectNative, type NativeClient } from "../../src/client/native/native
 import { administer } from "./admin_actions.ts";
 import { appendIfMatch, trim } from "./broker_actions.ts";
 import { BROKER_ADDRESS } from "./broker_node.ts";
-import { insist } from "./idempotent_actions.ts";
-import { lookUpSome } from "./lookup_actions.ts";
-import { noteProduced, noteRefusal } from "./outcomes.ts";
+import { sendWithRetries } from "./idempotent_actions.ts";
+import { lookUpRandomKey } from "./lookup_actions.ts";
+import { recordAck, recordError } from "./outcomes.ts";
 import type { PartitionModel, TopicSlot } from "./model.ts";
 import type { ClientAction } from "./swarm.ts";
 import type { World } from "./world.ts";
@@ -23,12 +23,12 @@ export class ClientActor {
   readonly index: number;
   readonly clock: SimulatedClock;
   readonly #host: SimulatedHost;
-  /** What the newest failed request said. */
+  /** The error message of the latest failed request. */
   lastFailure = "";
   #client: NativeClient | null = null;
   #connections = 0;
   #sent = 0;
-  /** Where this client reads on, per partition. */
+  /** The next offset to read, per partition. */
   readonly #positions = new Map<PartitionModel, number>();
 
   constructor(world: World, index: number) {
@@ -38,7 +38,7 @@ export class ClientActor {
     this.#host = world.networks.host(`client${index}`);
   }
 
-  /** Name of the connection that requests go over now; a new one keeps no order with the old. */
+  /** Identifies the current connection. Requests on different connections are not ordered. */
   get session(): string {
     return `${this.index}/${this.#connections}`;
   }
@@ -50,23 +50,23 @@ export class ClientActor {
   async run(): Promise<void> {
     const { world } = this;
     const { thinkMs, weights } = world.configuration;
-    for (let turn = 0; !world.isEnding; turn++) {
-      const random = world.random.stream(`client ${this.index} ${turn}`);
+    for (let step = 0; !world.isEnding; step++) {
+      const random = world.random.stream(`client ${this.index} ${step}`);
       await world.sleep(random.skewed(thinkMs, thinkMs * 20) + 1);
       const action = pickWeighted(random, weights);
-      if (world.decides(`client ${this.index} ${turn}`, action)) await this.#act(random, action);
+      if (world.decides(`client ${this.index} ${step}`, action)) await this.#act(random, action);
     }
     this.disconnect();
   }
 
-  /** The connection, made when there is none; null when the broker cannot be reached now. */
+  /** Returns the connection, and connects first if necessary. Returns null if the broker is unreachable. */
   async connected(): Promise<NativeClient | null> {
     if (this.#client !== null) return this.#client;
     try {
       this.#connections += 1;
       this.#client = await connectNative(this.#host, this.clock, BROKER_ADDRESS, { requestTimeoutMs: REQUEST_MS_MAX });
     } catch (thrown) {
-      noteRefusal(this.world, thrown);
+      recordError(this.world, thrown);
     }
     return this.#client;
   }
@@ -76,10 +76,10 @@ export class ClientActor {
     this.#client = null;
   }
 
-  /** What a failed request means for the connection: after silence or a reset it is of no use. */
-  noteFailure(thrown: unknown): void {
+  /** Records a failed request. After a timeout or a connection error, also drops the connection. */
+  onFailure(thrown: unknown): void {
     this.lastFailure = thrown instanceof Error ? thrown.message : String(thrown);
-    noteRefusal(this.world, thrown);
+    recordError(this.world, thrown);
     if (!(thrown instanceof SentinelError) || thrown.code === "timed_out") this.disconnect();
   }
 
@@ -121,12 +121,12 @@ export class ClientActor {
         return await trim(this, partition, random);
       case "sequenced":
       case "keyed":
-        return await insist(this, slot, partition, action, random);
+        return await sendWithRetries(this, slot, partition, action, random);
       case "if-match":
         return await appendIfMatch(this, partition, random);
       case "lookup":
         if (!partition.topic.isCompacted) return await this.#read(client, partition, random, false);
-        await lookUpSome(this, client, partition, random);
+        await lookUpRandomKey(this, client, partition, random);
         return;
       default:
         return await this.#read(client, partition, random, action === "tail");
@@ -143,7 +143,7 @@ export class ClientActor {
     const { recordBytesMean, recordsPerBatchMean } = world.configuration;
     const { topic } = partition;
     const to = { topicName: slot.name, partition: partition.partition, session: this.session };
-    const made = Array.from(
+    const created = Array.from(
       { length: 1 + random.skewed(recordsPerBatchMean - 1, recordsPerBatchMean * 8) },
       () =>
         world.model.newRecord(random, { ...to, order: this.nextOrder() }, {
@@ -152,15 +152,15 @@ export class ClientActor {
           isCompacted: topic.isCompacted,
         }),
     );
-    const records = made.map(({ record }) => record);
-    const { life, powerLosses } = world.node;
+    const records = created.map(({ record }) => record);
+    const { bootCount: life, powerLosses } = world.node;
     const parameters = {
       topic: slot.name,
       partition: partition.partition,
       acks: random.pick(["all", "all", "leader", "none"] as const),
     };
     const isStrict = topic.durability === "fsync";
-    // One log serves all that is in the tree.
+    // All partitions in the LSM store share one WAL.
     const log = topic.engine === "lsm" ? LSM_DIRECTORY : `${slot.name}-${partition.partition}`;
     const syncHadFailed = world.node.failedSyncs.has(log);
     try {
@@ -171,22 +171,22 @@ export class ClientActor {
       if (acks.length === 0) {
         return true;
       }
-      if (syncHadFailed && world.node.life === life) {
-        world.violate("I46", `${partition.name} acknowledged a produce that was sent after a failed sync`);
+      if (syncHadFailed && world.node.bootCount === life) {
+        world.violate("I46", `${partition.name} acknowledged a produce request that was sent after a failed sync`);
       }
-      noteProduced(
+      recordAck(
         world,
         partition,
-        made.map(({ sent }) =>
+        created.map(({ sent }) =>
           sent
         ),
-        { ...acks[0]!, isStrict: isStrict && topic.durability === "fsync", powerLosses },
+        { ...acks[0]!, isDurable: isStrict && topic.durability === "fsync", powerLosses },
       );
       return true;
     } catch (thrown) {
-      if (isRefusal(thrown, made.length)) { for (const { sent } of made) sent.outcome = "refused"; }
-      else world.probes.sometimes("an outcome stayed unknown");
-      this.noteFailure(thrown);
+      if (isDefiniteFailure(thrown, created.length)) { for (const { sent } of created) sent.outcome = "rejected"; }
+      else world.probes.sometimes("a produce request had an unknown outcome");
+      this.onFailure(thrown);
       return false;
     }
   }
@@ -211,7 +211,7 @@ export class ClientActor {
     else if (isTail || position === undefined) this.#positions.set(partition, next);
   }
 
-  /** One fetch; the next offset, or null when it failed. */
+  /** Fetches once. Returns the next offset, or null if the fetch failed. */
   async read(
     client: NativeClient,
     partition: PartitionModel,
@@ -219,32 +219,32 @@ export class ClientActor {
   ): Promise<number | null> {
     const { world } = this;
     const { topic } = partition;
-    const { highWatermark, logStart, strictEnd } = partition;
+    const { highWatermark, logStart, durableEnd: strictEnd } = partition;
     const before = { highWatermark, logStart, strictEnd };
     const asked = typeof from.offset === "number" ? from.offset : null;
     const { powerLosses } = world.node;
     try {
-      const answer = await client.fetch({ topic: topic.name, partition: partition.partition, ...from });
-      // An answer that was under way when the power went may show what is gone since.
+      const response = await client.fetch({ topic: topic.name, partition: partition.partition, ...from });
+      // A response that was in flight during a power loss may contain records that have since been lost.
       if (world.node.powerLosses !== powerLosses && !topic.isAlwaysFsync) return null;
-      world.observe({ kind: "read", partition, asked, before, ...answer });
-      world.probes.sometimes("a wait for data was answered with some", from.waitMs > 0 && answer.records.length > 0);
-      return answer.next;
+      world.observe({ kind: "read", partition, requested: asked, before, ...response });
+      world.probes.sometimes("a long poll returned records", from.waitMs > 0 && response.records.length > 0);
+      return response.next;
     } catch (thrown) {
       if (thrown instanceof SentinelError && thrown.code === "offset_out_of_range" && asked !== null) {
         const { earliest, tail } = thrown.facts;
         if (typeof earliest === "number" && typeof tail === "number") {
-          world.observe({ kind: "out-of-range", partition, asked, earliest, tail, before });
+          world.observe({ kind: "out-of-range", partition, requested: asked, earliest, tail, before });
         }
       }
-      this.noteFailure(thrown);
+      this.onFailure(thrown);
       return null;
     }
   }
 }
 
-/** Codes with which nothing was appended, and never will be. */
-const REFUSALS: ReadonlySet<string> = new Set([
+/** Error codes that guarantee that nothing was or will be appended. */
+const DEFINITE_ERRORS: ReadonlySet<string> = new Set([
   "unknown_topic",
   "unknown_partition",
   "invalid_request",
@@ -255,11 +255,12 @@ const REFUSALS: ReadonlySet<string> = new Set([
   "overloaded",
 ]);
 
-/** Whether nothing of `recordCount` records was stored, and never will be. */
-export function isRefusal(thrown: unknown, recordCount = 0): boolean {
+/** Returns whether the error guarantees that none of the `recordCount` records was or will be stored. */
+export function isDefiniteFailure(thrown: unknown, recordCount = 0): boolean {
   if (!(thrown instanceof SentinelError)) return false;
-  if (REFUSALS.has(thrown.code)) return true;
-  // A write that failed was cut back, and the log says so in these words. Of several batches the first may be stored.
+  if (DEFINITE_ERRORS.has(thrown.code)) return true;
+  // These messages mean that the failed write was rolled back. With several records, an earlier batch may still have
+  // been stored.
   return recordCount === 1 && thrown.code === "storage_error" &&
     /Cannot write to (log|LSM store)/.test(thrown.message);
 }

@@ -1,4 +1,4 @@
-/** Bits that change on the device while no broker runs. */
+/** Corrupts files on the simulated disk while the broker is stopped. */
 import {
   flipBit,
   misdirectSector,
@@ -34,12 +34,12 @@ function filesOf(world: World, endings: readonly string[]): FileOfPartition[] {
   return found;
 }
 
-/** A flipped bit, a sector from elsewhere, or an end that is gone, in a log below its recovery point. */
-export function damageLog(world: World, random: SimulatedRandom): void {
+/** Corrupts a segment below its recovery point with a bit flip, a misdirected sector or a truncation. */
+export function corruptLog(world: World, random: SimulatedRandom): void {
   const files = filesOf(world, [".log"]);
   if (files.length === 0) return;
   const { partition, path, sizeBytes } = random.pick(files);
-  noteDamage(world, partition);
+  markCorrupt(world, partition);
   switch (random.below(4)) {
     case 0: {
       const other = random.pick(files);
@@ -58,19 +58,22 @@ export function damageLog(world: World, random: SimulatedRandom): void {
   }
 }
 
-function noteDamage(world: World, partition: PartitionModel): void {
-  partition.isDamaged = true;
-  world.model.damagedDirectories.add(`${partition.topic.name}-${partition.partition}`);
+function markCorrupt(world: World, partition: PartitionModel): void {
+  partition.isCorrupt = true;
+  world.model.corruptDirectories.add(`${partition.topic.name}-${partition.partition}`);
 }
 
-/** What a sector of a log held at some time. */
+/** The earlier contents of one sector of a segment. */
 export interface OldSector {
   readonly file: FileOfPartition;
   readonly sector: number;
   readonly bytes: Uint8Array;
 }
 
-/** The last sector of a log, which the next append changes: a sector that is full already never changes again. */
+/**
+ * Saves the last sector of a random segment. Only that sector can become stale, because a full sector never changes
+ * again.
+ */
 export function rememberSector(world: World, random: SimulatedRandom): OldSector | null {
   const files = filesOf(world, [".log"]);
   if (files.length === 0) return null;
@@ -80,8 +83,8 @@ export function rememberSector(world: World, random: SimulatedRandom): OldSector
 }
 
 /**
- * Puts it back, filled up with zeros. Not where something was cut off and written anew meanwhile: an older batch of the
- * same offset and epoch is what nothing can tell from the one that took its place.
+ * Writes the saved sector back, padded with zeros. Does nothing if the log was truncated and rewritten in the meantime,
+ * because an old batch with the same offset and epoch is indistinguishable from its replacement.
  */
 export function restoreSector(world: World, { file, sector, bytes }: OldSector): void {
   const { path, partition } = file;
@@ -91,18 +94,21 @@ export function restoreSector(world: World, { file, sector, bytes }: OldSector):
   const old = new Uint8Array(now.length);
   old.set(bytes);
   if (old.every((byte, at) => byte === now[at])) return;
-  noteDamage(world, partition);
-  world.probes.sometimes("a stale sector came back");
+  markCorrupt(world, partition);
+  world.probes.sometimes("a sector reverted to stale contents");
   overwrite(world.volume, path, sector * SECTOR_BYTES, old);
 }
 
-/** The same in an index: a cache, which must be found wrong and built anew without a word. */
-export function damageIndex(world: World, random: SimulatedRandom): void {
+/**
+ * Corrupts an index file. Indexes are derived data, so the broker must detect this and rebuild the index without
+ * failing requests.
+ */
+export function corruptIndex(world: World, random: SimulatedRandom): void {
   const files = filesOf(world, [".index", ".timeindex"]);
   if (files.length === 0) return;
   const { path, sizeBytes } = random.pick(files);
-  world.probes.sometimes("a damaged index was mended");
-  world.model.damagedIndexes.add(path);
+  world.probes.sometimes("an index was corrupted");
+  world.model.corruptIndexes.add(path);
   if (random.chance(1, 4)) truncateOnVolume(world.volume, path, random.below(sizeBytes));
   else flipBit(world.volume, path, random.below(sizeBytes), random.below(8));
 }

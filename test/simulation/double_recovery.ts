@@ -1,6 +1,6 @@
 /**
- * I45: a start that is cut off by a kill, and begun again, ends where an uninterrupted one does. Tried on copies of the
- * disk, without virtual time, while the real broker is down.
+ * Idempotent recovery (I45): a recovery that is killed and restarted reaches the same state as an uninterrupted one.
+ * Runs on copies of the volume, outside virtual time, while the simulated broker is down.
  */
 import { SimulatedDisk } from "../../adapters/simulation/disk.ts";
 import { simulatedPbkdf2 } from "../../adapters/simulation/pbkdf2.ts";
@@ -18,22 +18,22 @@ import type { World } from "./world.ts";
 
 export async function recoverTwice(world: World, random: SimulatedRandom): Promise<void> {
   const { volume } = world;
-  const whole = await recover(world, volume.copy(), null);
-  if (whole === null || whole.effects < 2) return;
-  const cut = volume.copy();
-  const crashAfterEffect = random.between(1, whole.effects - 1);
-  const first = await recover(world, cut, crashAfterEffect);
+  const uninterrupted = await recover(world, volume.copy(), null);
+  if (uninterrupted === null || uninterrupted.effects < 2) return;
+  const crashed = volume.copy();
+  const crashAfterEffect = random.between(1, uninterrupted.effects - 1);
+  const first = await recover(world, crashed, crashAfterEffect);
   if (first !== null) return;
-  const second = await recover(world, cut.copy(), null);
-  world.probes.sometimes("a recovery was cut and done again with the same outcome");
-  if (second?.outcome === whole.outcome) return;
+  const second = await recover(world, crashed.copy(), null);
+  world.probes.sometimes("a recovery was interrupted and repeated");
+  if (second?.outcome === uninterrupted.outcome) return;
   world.violate(
     "I45",
-    `a start that was killed after effect ${crashAfterEffect} ends with\n${second?.outcome}\nnot with\n${whole.outcome}`,
+    `recovery killed after effect ${crashAfterEffect} ended with\n${second?.outcome}\nexpected\n${uninterrupted.outcome}`,
   );
 }
 
-/** What a start makes of a volume; null when the process died under it. */
+/** Recovers a volume and describes the resulting state. Returns null if the process crashed during recovery. */
 async function recover(
   world: World,
   volume: Volume,
@@ -46,7 +46,7 @@ async function recover(
 
 async function open(world: World, disk: SimulatedDisk): Promise<string> {
   const { configuration, random } = world;
-  // Its timers never run: only what the start itself does is wanted.
+  // This clock's timers never fire, so only the startup itself runs.
   const clock = new SimulatedClock(new Scheduler());
   const platform: Platform = {
     runtime: "simulation",
@@ -81,6 +81,6 @@ async function open(world: World, disk: SimulatedDisk): Promise<string> {
     });
     return lines.join("\n");
   } catch (thrown) {
-    return `no start: ${thrown instanceof Error ? thrown.message : thrown}`;
+    return `startup failed: ${thrown instanceof Error ? thrown.message : thrown}`;
   }
 }

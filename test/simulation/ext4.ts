@@ -1,7 +1,7 @@
 /**
- * The simulated disk against the real ext4: the same operations on both, then the image behind the mounted file system is
- * copied while it is in use, and the copy mounted, which is what a power loss leaves. What is found must be something
- * that the model allows. Needs root: `npm run simulate -- --against-ext4 100`.
+ * Validates the simulated disk against real ext4. Both run the same operations. The image of the mounted file system is
+ * then copied while in use, which is equivalent to a power loss, and the copy is mounted. Its contents must be a state
+ * that the model allows. Requires root: `npm run simulate -- --against-ext4 100`.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -19,7 +19,7 @@ const IMAGE_MEGABYTES = 16;
 const OPERATIONS = 60;
 const NAMES = ["a", "b", "c", "d"];
 
-/** One disk of the two, with the files that are open on it. */
+/** One of the two disks, with its open files. */
 class Side {
   readonly disk: Disk;
   readonly #root: string;
@@ -48,7 +48,7 @@ class Side {
       else if (action === 8) await this.#rename(path, other);
       else await this.disk.remove(path);
     } catch {
-      // What is not there cannot be renamed or removed: on neither of the two.
+      // Renaming or removing a missing file fails on both disks alike.
     }
   }
 
@@ -110,8 +110,8 @@ async function round(seed: number): Promise<string[]> {
     }
     const random = new SimulatedRandom(seed);
     const operations = random.between(5, OPERATIONS);
-    for (let turn = 0; turn < operations; turn++) {
-      for (const side of sides) await side.do(random.stream(`operation ${turn}`));
+    for (let step = 0; step < operations; step++) {
+      for (const side of sides) await side.do(random.stream(`operation ${step}`));
     }
     execFileSync("cp", ["--sparse=always", image, copy]);
     await sides[0]!.close();
@@ -130,5 +130,5 @@ for (let seed = 1; seed <= rounds; seed++) {
   if (lines.length > 0) failed += 1;
   for (const line of lines) console.log(`seed ${seed}: ${line}`);
 }
-console.log(`${rounds} power losses on ext4, ${failed} that the simulated disk does not allow`);
+console.log(`${rounds} power losses on ext4, ${failed} with a state that the simulated disk does not allow`);
 process.exitCode = failed === 0 ? 0 : 1;

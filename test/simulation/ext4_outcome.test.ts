@@ -1,4 +1,4 @@
-/** The judge of real power losses must accept what the model does, and nothing else. */
+/** Verifies that the checker for real power losses accepts exactly the states that the disk model allows. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedDisk } from "../../adapters/simulation/disk.ts";
@@ -16,8 +16,8 @@ function treeOf(directory: DirectoryNode): FoundTree {
   );
 }
 
-/** A durable file of 1,000 bytes, 500 more that are not, and a new name. */
-async function scene(): Promise<VolumeType> {
+/** Creates a file with 1,000 durable bytes and 500 unsynced ones, plus an unsynced directory entry. */
+async function createVolume(): Promise<VolumeType> {
   const volume = new Volume();
   const disk = new SimulatedDisk(volume);
   await disk.makeDirectory("/x");
@@ -31,20 +31,24 @@ async function scene(): Promise<VolumeType> {
   return volume;
 }
 
-test("unexplained() accepts what the model itself keeps", async () => {
-  const volume = await scene();
+test("unexplained() accepts the states that the model produces", async () => {
+  const volume = await createVolume();
   for (const kind of ["all-lost", "all-kept"] as const) {
     assert.deepEqual(unexplained(volume, treeOf(afterPowerLoss(volume, { kind }).root)), []);
   }
 });
 
-test("unexplained() names durable bytes that changed, sizes that never were, and names that are gone or too many", async () => {
-  const volume = await scene();
+test("unexplained() reports modified durable bytes, impossible sizes, and missing or unexpected files", async () => {
+  const volume = await createVolume();
   const found = (files: Record<string, Uint8Array>): FoundTree => new Map([["x", new Map(Object.entries(files))]]);
   const old = new Uint8Array(1_000).fill(1);
   assert.deepEqual(unexplained(volume, found({ old })), []);
-  assert.deepEqual(unexplained(volume, found({ old: old.with(3, 9) })), ["/x/old: the sector at 0 was never so"]);
-  assert.deepEqual(unexplained(volume, found({ old: old.subarray(1) })), ["/x/old has 999 bytes, not 1000 to 1500"]);
+  assert.deepEqual(unexplained(volume, found({ old: old.with(3, 9) })), [
+    "/x/old: the sector at 0 matches no written version",
+  ]);
+  assert.deepEqual(unexplained(volume, found({ old: old.subarray(1) })), [
+    "/x/old has 999 bytes, expected 1000 to 1500",
+  ]);
   assert.deepEqual(unexplained(volume, found({})), ["/x/old is missing"]);
-  assert.deepEqual(unexplained(volume, found({ old, other: old })), ["/x/other should not be there"]);
+  assert.deepEqual(unexplained(volume, found({ old, other: old })), ["/x/other should not exist"]);
 });

@@ -1,14 +1,16 @@
-/** Whether what a real file system kept after a power loss is something that the simulated disk could have kept, too. */
+/**
+ * Checks whether the state of a real file system after a power loss is one that the simulated disk could also produce.
+ */
 import { FileContent } from "../../adapters/simulation/file_content.ts";
 import { applyEntry, applyFileChange } from "../../adapters/simulation/volume.ts";
 import type { DirectoryNode, FileNode, MemoryNode, Volume } from "../../adapters/simulation/volume.ts";
 
-/** What was found: a file's bytes, or a directory's names. */
+/** The contents of a file, or the entries of a directory. */
 export type FoundTree = Uint8Array | Map<string, FoundTree>;
 
 const SECTOR_BYTES = 512;
 
-/** What the model cannot explain, one line each. */
+/** Returns one line for each finding that the model cannot explain. */
 export function unexplained(volume: Volume, found: FoundTree): string[] {
   return explainDirectory(volume, volume.root, found, "");
 }
@@ -19,16 +21,16 @@ function explainDirectory(volume: Volume, directory: DirectoryNode, found: Found
   const states = possibleEntries(volume, directory);
   for (const name of new Set([...found.keys(), ...states.flatMap((state) => [...state.keys()])])) {
     const nodes = new Set(states.map((state) => state.get(name)));
-    const there = found.get(name);
-    if (there === undefined) {
+    const actual = found.get(name);
+    if (actual === undefined) {
       if (!nodes.has(undefined)) lines.push(`${path}/${name} is missing`);
       continue;
     }
-    const faults = [...nodes].filter((node) => node !== undefined).map((node) =>
-      explainNode(volume, node, there, `${path}/${name}`)
+    const mismatches = [...nodes].filter((node) => node !== undefined).map((node) =>
+      explainNode(volume, node, actual, `${path}/${name}`)
     );
-    if (faults.length === 0) lines.push(`${path}/${name} should not be there`);
-    else if (faults.every((each) => each.length > 0)) lines.push(...faults[0]!);
+    if (mismatches.length === 0) lines.push(`${path}/${name} should not exist`);
+    else if (mismatches.every((each) => each.length > 0)) lines.push(...mismatches[0]!);
   }
   return lines;
 }
@@ -39,7 +41,7 @@ function explainNode(volume: Volume, node: MemoryNode, found: FoundTree, path: s
   return explainFile(node, found, path);
 }
 
-/** The names after each prefix of the pending changes: a journal keeps their order. */
+/** Returns the directory's entries after each prefix of the pending changes. The journal preserves their order. */
 function possibleEntries(volume: Volume, directory: DirectoryNode): Map<string, MemoryNode>[] {
   const state = new Map(directory.durableEntries);
   const states = [new Map(state)];
@@ -50,7 +52,7 @@ function possibleEntries(volume: Volume, directory: DirectoryNode): Map<string, 
   return states;
 }
 
-/** Each sector must be one that the file had at some moment since it was durable, or zeros where it grew. */
+/** Each sector must match a version of the file since its last sync, or be all zeros where the file grew. */
 function explainFile(file: FileNode, found: Uint8Array, path: string): string[] {
   const content = file.durable.copy();
   const versions: FileContent[] = [content.copy()];
@@ -60,19 +62,19 @@ function explainFile(file: FileNode, found: Uint8Array, path: string): string[] 
   }
   const sizes = versions.map((version) => version.sizeBytes);
   if (found.length < Math.min(...sizes) || found.length > Math.max(...sizes)) {
-    return [`${path} has ${found.length} bytes, not ${Math.min(...sizes)} to ${Math.max(...sizes)}`];
+    return [`${path} has ${found.length} bytes, expected ${Math.min(...sizes)} to ${Math.max(...sizes)}`];
   }
   for (let at = 0; at < found.length; at += SECTOR_BYTES) {
     const sector = found.subarray(at, at + SECTOR_BYTES);
     const isZero = sector.every((byte) => byte === 0) && at + sector.length > file.durable.sizeBytes;
-    if (!isZero && !versions.some((version) => startsAlike(version.view().subarray(at), sector))) {
-      return [`${path}: the sector at ${at} was never so`];
+    if (!isZero && !versions.some((version) => startsWithSector(version.view().subarray(at), sector))) {
+      return [`${path}: the sector at ${at} matches no written version`];
     }
   }
   return [];
 }
 
-/** The bytes that both have are the same; a version may end inside the sector, then the rest is zeros. */
-function startsAlike(version: Uint8Array, sector: Uint8Array): boolean {
+/** Returns whether `version` starts with `sector`. A version that ends inside the sector is padded with zeros. */
+function startsWithSector(version: Uint8Array, sector: Uint8Array): boolean {
   return sector.every((byte, at) => byte === (version[at] ?? 0));
 }

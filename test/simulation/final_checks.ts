@@ -1,6 +1,6 @@
 /**
- * The end of a run: all faults stop, and everything must be well again within a bound. Then every record is read,
- * the broker stops, the files are verified, the power goes, and every record is read once more.
+ * The final phase of a single-broker run. All faults stop, and the broker must recover within a time limit. The checks
+ * then read every record, stop the broker, verify its files, simulate a power loss, and read every record again.
  */
 import { SimulatedDisk } from "../../adapters/simulation/disk.ts";
 import { verifyDataDirectory } from "../../src/storage/segments/verify_data_directory.ts";
@@ -13,12 +13,12 @@ import { lookUp } from "./lookup_actions.ts";
 import { PartitionModel, TABLE_KEYS } from "./model.ts";
 import type { World } from "./world.ts";
 
-/** Time for a start, and for a request, once nothing is wrong any more. */
-const WELL_MS_MAX = 60_000;
-/** Its number among the group's members. */
-const FINALE_MEMBER = 99;
+/** The time limit for a startup or a request after all faults are healed. */
+const RECOVERY_MS_MAX = 60_000;
+/** The index of the group member and the lease worker that the final checks use. */
+const FINAL_ACTOR_INDEX = 99;
 
-export async function finish(world: World, actor: ClientActor): Promise<void> {
+export async function runFinalChecks(world: World, actor: ClientActor): Promise<void> {
   heal(world);
   const { node } = world;
   if (node.process !== null && (node.needsRestart || node.running === null)) {
@@ -26,88 +26,93 @@ export async function finish(world: World, actor: ClientActor): Promise<void> {
     await world.sleep(100);
   }
   if (node.process === null) node.start();
-  if (!await node.isUp(WELL_MS_MAX)) {
-    return world.violate("I52", "the broker is not up although nothing is wrong any more");
+  if (!await node.waitUntilUp(RECOVERY_MS_MAX)) {
+    return world.violate("I52", "the broker did not start after all faults were healed");
   }
   await produceEverywhere(world, actor);
-  await answerEverything(world, actor);
-  // Before anybody reads: then readers have met the damage already.
-  if (node.running !== null) await world.scrub.complete(node.running.broker);
+  await completeRetries(world, actor);
+  // Let the scrubber finish first. Otherwise reads would detect the corruption before it does.
+  if (node.running !== null) await world.scrub.waitForFullPass(node.running.broker);
   await readEverything(world, actor);
-  const member = new GroupActor(world, FINALE_MEMBER);
-  await takeOver(world, member);
-  await finishWork(world);
+  const member = new GroupActor(world, FINAL_ACTOR_INDEX);
+  await checkGroupLiveness(world, member);
+  await drainLeases(world);
   await node.stop();
-  if (node.process !== null) return world.violate("I52", "the broker does not stop");
+  if (node.process !== null) return world.violate("I52", "the broker did not shut down");
   await verifyFiles(world);
-  // After a clean stop everything is durable, whatever its level.
+  // After a clean shutdown all records are durable, regardless of the topic's durability level.
   for (const partition of world.model.partitions()) {
-    if (partition.known.size > 0) partition.strictEnd = Math.max(partition.strictEnd, partition.highWatermark);
+    if (partition.known.size > 0) partition.durableEnd = Math.max(partition.durableEnd, partition.highWatermark);
   }
   node.losePower({ kind: "all-lost" });
   await world.sleep(100);
   node.start();
-  if (!await node.isUp(WELL_MS_MAX)) return world.violate("I52", "the broker does not start after a clean stop");
+  if (!await node.waitUntilUp(RECOVERY_MS_MAX)) {
+    return world.violate("I52", "the broker did not start after a clean shutdown");
+  }
   await readEverything(world, actor);
   await lookUpEverything(world, actor);
-  if (world.configuration.groupMembers > 0 && !await member.look()) {
-    return world.violate("I30", "the group cannot be asked although nothing is wrong any more");
+  if (world.configuration.groupMembers > 0 && !await member.checkOffsets()) {
+    return world.violate("I30", "committed offsets cannot be fetched after all faults were healed");
   }
   node.kill();
 }
 
-/** I31: whoever joins when nothing is wrong any more is given every partition within a bound, and can commit. */
-async function takeOver(world: World, member: GroupActor): Promise<void> {
+/**
+ * Group liveness (I31): a member that joins after all faults are healed is assigned every partition within a time
+ * limit, and can commit.
+ */
+async function checkGroupLiveness(world: World, member: GroupActor): Promise<void> {
   if (world.configuration.groupMembers === 0 || world.violation !== null) return;
   const startMs = world.scheduler.nowUs / 1_000;
   while (world.violation === null) {
-    const partitions = await member.takeAll();
+    const partitions = await member.joinAlone();
     if (partitions === GROUP_PARTITIONS) return;
-    if (partitions !== null || world.scheduler.nowUs / 1_000 - startMs > WELL_MS_MAX) {
-      return world.violate("I31", `a member alone has ${partitions} of ${GROUP_PARTITIONS} partitions`);
+    if (partitions !== null || world.scheduler.nowUs / 1_000 - startMs > RECOVERY_MS_MAX) {
+      return world.violate("I31", `the only member was assigned ${partitions} of ${GROUP_PARTITIONS} partitions`);
     }
     await world.sleep(500);
   }
 }
 
-/** When nothing is wrong any more, a worker alone can do all that is left within a bound. */
-async function finishWork(world: World): Promise<void> {
+/** After all faults are healed, a single worker must be able to process all remaining records within a time limit. */
+async function drainLeases(world: World): Promise<void> {
   if (world.configuration.leaseWorkers === 0) return;
-  const worker = new LeaseActor(world, FINALE_MEMBER);
+  const worker = new LeaseActor(world, FINAL_ACTOR_INDEX);
   const startMs = world.scheduler.nowUs / 1_000;
   while (world.violation === null) {
-    const left = await worker.finish();
-    if (left === 0) return;
-    if (world.scheduler.nowUs / 1_000 - startMs > WELL_MS_MAX) {
-      return world.violate("lease", `${left} records are not done although nothing is wrong any more`);
+    const remaining = await worker.finish();
+    if (remaining === 0) return;
+    if (world.scheduler.nowUs / 1_000 - startMs > RECOVERY_MS_MAX) {
+      return world.violate("lease", `${remaining} records remain unprocessed after all faults were healed`);
     }
     await world.sleep(500);
   }
 }
 
-/** Ends all faults. */
+/** Stops all active faults. */
 export function heal(world: World): void {
   const { networks, node, configuration } = world;
   networks.unblockAll();
   world.volume.capacityBytes = 2 ** 40;
-  node.setScarce(false);
+  node.setExhausted(false);
   node.process?.disk.faults.clear();
-  node.pace.timing = { ...configuration.diskTiming, stallUs: 0 };
+  node.latency.timing = { ...configuration.diskTiming, stallUs: 0 };
 }
 
-/** One more record in each partition that the device has not damaged. */
+/** Produces once more to each partition that was not corrupted. */
 async function produceEverywhere(world: World, actor: ClientActor): Promise<void> {
   const random = world.random.stream("finale");
   for (const slot of [...world.model.slots]) {
     for (const partition of slot.topic?.partitions ?? []) {
-      if (partition.isDamaged) continue;
+      if (partition.isCorrupt) continue;
       const startMs = actor.clock.monotonicMs();
       while (!await tryProduce(world, actor, slot, partition, random)) {
         if (world.violation !== null) return;
-        if (actor.clock.monotonicMs() - startMs > WELL_MS_MAX) {
+        if (actor.clock.monotonicMs() - startMs > RECOVERY_MS_MAX) {
           return world.violate(
             "I52",
-            `nothing can be appended to ${partition.name} although nothing is wrong any more: ${actor.lastFailure}`,
+            `cannot append to ${partition.name} after all faults were healed: ${actor.lastFailure}`,
           );
         }
         await world.sleep(500);
@@ -116,23 +121,24 @@ async function produceEverywhere(world: World, actor: ClientActor): Promise<void
   }
 }
 
-/** What was sent until it is answered is answered now. */
-async function answerEverything(world: World, actor: ClientActor): Promise<void> {
+/** Every request that is still being retried must now succeed. */
+async function completeRetries(world: World, actor: ClientActor): Promise<void> {
   const random = world.random.stream("last answers");
-  for (const insistent of world.insistent) {
+  for (const sender of world.retryingSenders) {
     const startMs = actor.clock.monotonicMs();
-    const { slot, topic } = insistent;
+    const { slot, topic } = sender;
     const isServed = (): boolean =>
-      world.model.slots.includes(slot) && slot.topic === topic && topic.partitions.every(({ isDamaged }) => !isDamaged);
-    while (!insistent.isDone && isServed() && world.violation === null) {
-      await insistent.step(actor, random);
-      if (actor.clock.monotonicMs() - startMs > WELL_MS_MAX) {
+      world.model.slots.includes(slot) && slot.topic === topic &&
+      topic.partitions.every(({ isCorrupt: isDamaged }) => !isDamaged);
+    while (!sender.isDone && isServed() && world.violation === null) {
+      await sender.step(actor, random);
+      if (actor.clock.monotonicMs() - startMs > RECOVERY_MS_MAX) {
         return world.violate(
           "I52",
-          `a retry in ${topic.name} is not answered although nothing is wrong any more: ${insistent.lastFailure}`,
+          `a retry to ${topic.name} still fails after all faults were healed: ${sender.lastFailure}`,
         );
       }
-      if (!insistent.isDone) await world.sleep(500);
+      if (!sender.isDone) await world.sleep(500);
     }
   }
 }
@@ -152,19 +158,19 @@ async function readEverything(world: World, actor: ClientActor): Promise<void> {
   for (const partition of [...world.model.partitions()]) await readPartition(world, actor, partition);
 }
 
-/** Of each key the newest record, where nothing is damaged: an answer must come within a bound. */
+/** Looks up every key in each intact compacted partition. Each lookup must succeed within a time limit. */
 async function lookUpEverything(world: World, actor: ClientActor): Promise<void> {
   for (const partition of [...world.model.partitions()]) {
-    if (!partition.topic.isCompacted || partition.isDamaged) continue;
+    if (!partition.topic.isCompacted || partition.isCorrupt) continue;
     for (const key of TABLE_KEYS) {
       const startMs = actor.clock.monotonicMs();
       while (world.violation === null) {
         const client = await actor.connected();
         if (client !== null && await lookUp(actor, client, partition, { key, waitMs: 3_000 })) break;
-        if (actor.clock.monotonicMs() - startMs > WELL_MS_MAX) {
+        if (actor.clock.monotonicMs() - startMs > RECOVERY_MS_MAX) {
           return world.violate(
             "I52",
-            `a key of ${partition.name} is not answered although nothing is wrong any more: ${actor.lastFailure}`,
+            `a key lookup in ${partition.name} still fails after all faults were healed: ${actor.lastFailure}`,
           );
         }
         await world.sleep(500);
@@ -184,12 +190,12 @@ async function readPartition(world: World, actor: ClientActor, partition: Partit
       : await actor.read(client, partition, { offset: from, maxBytes: 1_000_000, waitMs: 0, maxRecords: 1_000 });
     if (next === null) {
       failures += 1;
-      // A damaged log may refuse to be read; it must not answer wrongly.
-      if (partition.isDamaged && failures > 2) return world.probes.sometimes("a damaged log was told");
+      // A corrupt log may reject reads, but must not return wrong data.
+      if (partition.isCorrupt && failures > 2) return world.probes.sometimes("a corrupt log was reported");
       if (failures > 20) {
         return world.violate(
           "I18",
-          `${partition.name} cannot be read from ${from} on, although nothing is wrong any more: ${actor.lastFailure}`,
+          `cannot read ${partition.name} at offset ${from} after all faults were healed: ${actor.lastFailure}`,
         );
       }
       await world.sleep(200);
@@ -201,20 +207,23 @@ async function readPartition(world: World, actor: ClientActor, partition: Partit
   const broker = world.node.running?.broker;
   const described = broker?.describeTopic(topic.name);
   if (described?.topicId !== topic.topicId) {
-    return world.violate("I18", `the topic ${topic.name} was ${topic.topicId} and is ${described?.topicId ?? "gone"}`);
+    return world.violate(
+      "I18",
+      `topic ${topic.name} had id ${topic.topicId} and is now ${described?.topicId ?? "missing"}`,
+    );
   }
   const { start, end } = broker!.ownPartitions(topic.name)[partition.partition]!;
-  world.observe({ kind: "whole", partition, logStart: start, end });
+  world.observe({ kind: "final", partition, logStart: start, end });
 }
 
-/** What `log verify` says of a broker that has stopped cleanly. */
+/** Runs `log verify` after a clean shutdown. It may report only the corruption that was injected. */
 async function verifyFiles(world: World): Promise<void> {
-  const damaged = [...world.model.damagedDirectories].map((directory) => `${DATA_PATH}/${directory}/`);
+  const corrupt = [...world.model.corruptDirectories].map((directory) => `${DATA_PATH}/${directory}/`);
   const summary = await verifyDataDirectory(new SimulatedDisk(world.volume.copy()), DATA_PATH, {
     onFinding: ({ severity, path, position, detail }) => {
       if (severity === "corruption") world.scrub.compare(path, detail);
-      if (severity === "corruption" && !damaged.some((directory) => path.startsWith(directory))) {
-        world.violate("I42", `after a clean stop ${path} is damaged at ${position}: ${detail}`);
+      if (severity === "corruption" && !corrupt.some((directory) => path.startsWith(directory))) {
+        world.violate("I42", `${path} is corrupt at ${position} after a clean shutdown: ${detail}`);
       }
     },
   });

@@ -1,31 +1,31 @@
-/** What the members of the simulated group were told, and what therefore must hold. */
+/** A model of the simulated consumer group. It checks the responses that members receive against each other. */
 import { Violation } from "./observation.ts";
 
 export const GROUP = "readers";
 export const GROUP_TOPIC = "group.topic";
 export const GROUP_PARTITIONS = 3;
 
-/** What was known when a request was sent: its answer may not be older. */
-export interface GroupMoment {
+/** The state known when a request was sent. The response must not reflect an older state. */
+export interface GroupSnapshot {
   readonly epoch: number;
   readonly generation: number;
   readonly acknowledged: ReadonlyMap<number, number>;
 }
 
 export class GroupModel {
-  /** Rises when all that was told may be gone: without fsync a start may find less. */
+  /** Incremented when earlier responses may no longer hold. Without fsync, a restart can lose acknowledged state. */
   #epoch = 0;
   #generation = 0;
-  /** Generation to partition to the member that was given it. */
+  /** The owner of each partition, by generation. */
   #owners = new Map<number, Map<number, string>>();
   #acknowledged = new Map<number, number>();
-  readonly #asked = new Map<number, number>();
+  readonly #sent = new Map<number, number>();
 
-  get moment(): GroupMoment {
+  get snapshot(): GroupSnapshot {
     return { epoch: this.#epoch, generation: this.#generation, acknowledged: new Map(this.#acknowledged) };
   }
 
-  /** A start that may have lost what was not synced. */
+  /** Call after a restart that may have lost unsynced data. */
   forget(): void {
     this.#epoch += 1;
     this.#generation = 0;
@@ -33,44 +33,50 @@ export class GroupModel {
     this.#acknowledged = new Map();
   }
 
-  /** A member was given partitions. */
-  own(member: string, generation: number, partitions: readonly number[], before: GroupMoment): void {
+  /** Checks and records the assignment that a member received. */
+  onAssigned(member: string, generation: number, partitions: readonly number[], before: GroupSnapshot): void {
     if (before.epoch !== this.#epoch) return;
     if (generation < before.generation) {
-      throw new Violation("I29", `${member} got generation ${generation} after ${before.generation} was given out`);
+      throw new Violation("I29", `${member} got generation ${generation} after ${before.generation} was issued`);
     }
     let owners = this.#owners.get(generation);
     if (owners === undefined) this.#owners.set(generation, owners = new Map());
     for (const partition of partitions) {
       const owner = owners.get(partition) ?? member;
       if (owner !== member) {
-        throw new Violation("I29", `partition ${partition} in generation ${generation} is ${owner}'s and ${member}'s`);
+        throw new Violation(
+          "I29",
+          `partition ${partition} in generation ${generation} is assigned to both ${owner} and ${member}`,
+        );
       }
       owners.set(partition, member);
     }
     this.#generation = Math.max(this.#generation, generation);
   }
 
-  /** A commit is sent: it may take effect from now on. */
-  ask(partition: number, offset: number): void {
-    this.#asked.set(partition, Math.max(this.#asked.get(partition) ?? 0, offset));
+  /** Records that a commit was sent. It may take effect at any time from now on. */
+  onCommitSent(partition: number, offset: number): void {
+    this.#sent.set(partition, Math.max(this.#sent.get(partition) ?? 0, offset));
   }
 
-  acknowledge(partition: number, offset: number, generation: number, before: GroupMoment): void {
+  onCommitAcknowledged(partition: number, offset: number, generation: number, before: GroupSnapshot): void {
     if (before.epoch !== this.#epoch) return;
     if (generation < before.generation) {
-      throw new Violation("I30", `a commit of generation ${generation} was taken after ${before.generation} had begun`);
+      throw new Violation(
+        "I30",
+        `a commit of generation ${generation} was accepted after generation ${before.generation} started`,
+      );
     }
     this.#acknowledged.set(partition, Math.max(this.#acknowledged.get(partition) ?? 0, offset));
   }
 
-  /** A reader was shown a position: it stays. */
-  show(partition: number, offset: number | null, before: GroupMoment): void {
+  /** Checks a fetched committed offset. Later fetches must not return a lower one. */
+  onOffsetFetched(partition: number, offset: number | null, before: GroupSnapshot): void {
     if (before.epoch !== this.#epoch) return;
     const least = before.acknowledged.get(partition) ?? 0;
-    const most = this.#asked.get(partition) ?? 0;
+    const most = this.#sent.get(partition) ?? 0;
     if ((offset ?? 0) < least || (offset ?? 0) > most) {
-      throw new Violation("I30", `partition ${partition} is at ${offset}, committed were ${least} to ${most}`);
+      throw new Violation("I30", `partition ${partition} is at ${offset}, expected ${least} to ${most}`);
     }
     if (offset !== null) this.#acknowledged.set(partition, Math.max(this.#acknowledged.get(partition) ?? 0, offset));
   }

@@ -1,16 +1,16 @@
 /**
- * Clients that send again until they are answered: idempotent producers, and requests with an idempotency key. Nothing of
- * theirs may be there twice (which `oneRecordPerOffset` sees) or out of order, and nothing may be refused for
- * good: at the end of a run each must have its answer.
+ * Clients that retry until acknowledged: idempotent producers, and requests with an idempotency key. Their records must
+ * not be duplicated (`oneRecordPerOffset` checks this), reordered or permanently rejected. Every request must have
+ * succeeded by the end of the run.
  */
 import type { RecordInput } from "../../src/records/record.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
-import { GONE, unlessGone } from "./broker_actions.ts";
+import { HALTED, unlessHalted } from "./broker_actions.ts";
 import type { ClientActor } from "./client_actor.ts";
 import type { PartitionModel, SentRecord, TopicModel, TopicSlot } from "./model.ts";
-import { noteProduced, noteRefusal } from "./outcomes.ts";
+import { recordAck, recordError } from "./outcomes.ts";
 import type { World } from "./world.ts";
 
 const IN_FLIGHT_MAX = 5;
@@ -22,25 +22,25 @@ interface SentBatch {
   attempts: number;
 }
 
-/** Something that goes on until it is answered. */
-export interface Insistent {
+/** A sender that retries until its records are acknowledged. */
+export interface RetryingSender {
   readonly slot: TopicSlot;
   readonly topic: TopicModel;
   readonly isDone: boolean;
   readonly lastFailure: string;
-  /** One round of sending; it ends when all of it is answered or the process is gone. */
+  /** Sends one round of requests. Resolves when all of them have completed or the broker process has died. */
   step(actor: ClientActor, random: SimulatedRandom): Promise<void>;
 }
 
-export class SequencedSender implements Insistent {
+export class SequencedSender implements RetryingSender {
   readonly slot: TopicSlot;
   readonly topic: TopicModel;
   readonly partition: PartitionModel;
   #producerId: bigint | null = null;
   #sequence = 0;
-  #unanswered: SentBatch[] = [];
-  /** The newest that was answered. */
-  #answered: SentBatch | null = null;
+  #unacknowledged: SentBatch[] = [];
+  /** The newest acknowledged batch. */
+  #lastAcknowledged: SentBatch | null = null;
   #isBusy = false;
   #isGivenUp = false;
   lastFailure = "";
@@ -52,7 +52,7 @@ export class SequencedSender implements Insistent {
   }
 
   get isDone(): boolean {
-    return this.#isGivenUp || this.#unanswered.length === 0;
+    return this.#isGivenUp || this.#unacknowledged.length === 0;
   }
 
   async step(actor: ClientActor, random: SimulatedRandom): Promise<void> {
@@ -61,14 +61,15 @@ export class SequencedSender implements Insistent {
     try {
       this.#producerId ??= await this.#newProducerId(actor.world);
       if (this.#producerId === null) return;
-      // As if the answer had been lost; it is one of the last five as long as nothing else is under way.
-      const canAskAgain = this.#unanswered.length === 0 && this.topic.isAlwaysFsync && !this.partition.isDamaged;
-      if (this.#answered !== null && canAskAgain && random.chance(1, 3)) {
-        await this.#send(actor.world, this.#answered);
+      // Resend as if the response had been lost. With nothing else in flight, the batch is among the last five that the
+      // broker tracks.
+      const canResend = this.#unacknowledged.length === 0 && this.topic.isAlwaysFsync && !this.partition.isCorrupt;
+      if (this.#lastAcknowledged !== null && canResend && random.chance(1, 3)) {
+        await this.#send(actor.world, this.#lastAcknowledged);
       }
       const count = random.between(1, IN_FLIGHT_MAX);
-      while (!actor.world.isEnding && this.#unanswered.length < count) this.#make(actor, random);
-      await Promise.all([...this.#unanswered].map((batch) => this.#send(actor.world, batch)));
+      while (!actor.world.isEnding && this.#unacknowledged.length < count) this.#createBatch(actor, random);
+      await Promise.all([...this.#unacknowledged].map((batch) => this.#send(actor.world, batch)));
     } finally {
       this.#isBusy = false;
     }
@@ -78,30 +79,30 @@ export class SequencedSender implements Insistent {
     const { running } = world.node;
     if (running === null) return null;
     try {
-      const producerId = await unlessGone(running.broker.allocateProducerId(), running.process.disk.halted);
-      if (producerId === GONE) return null;
-      if (world.producerIds.has(producerId)) world.violate("I21", `producer id ${producerId} was given twice`);
+      const producerId = await unlessHalted(running.broker.allocateProducerId(), running.process.disk.halted);
+      if (producerId === HALTED) return null;
+      if (world.producerIds.has(producerId)) world.violate("I21", `producer id ${producerId} was allocated twice`);
       world.producerIds.add(producerId);
       return producerId;
     } catch (thrown) {
-      noteRefusal(world, thrown);
+      recordError(world, thrown);
       return null;
     }
   }
 
-  #make(actor: ClientActor, random: SimulatedRandom): void {
+  #createBatch(actor: ClientActor, random: SimulatedRandom): void {
     const { world } = actor;
-    const made = Array.from(
+    const created = Array.from(
       { length: random.between(1, 3) },
       () => newRecord(actor, this.partition, `producer ${this.#producerId}`, random),
     );
-    this.#unanswered.push({
+    this.#unacknowledged.push({
       sequence: this.#sequence,
-      sent: made.map(({ sent }) => sent),
-      records: made.map(({ record }) => record),
+      sent: created.map(({ sent }) => sent),
+      records: created.map(({ record }) => record),
       attempts: 0,
     });
-    this.#sequence += made.length;
+    this.#sequence += created.length;
     world.probes.sometimes("an idempotent producer sent a batch");
   }
 
@@ -113,71 +114,75 @@ export class SequencedSender implements Insistent {
     const producer = { producerId: this.#producerId!, producerEpoch: 0, baseSequence: batch.sequence };
     const stored = buildRecordBatch(batch.records, { nowMs: 0, ...producer });
     try {
-      const ack = await unlessGone(
+      const ack = await unlessHalted(
         running.broker.produceBatch(topic.name, partition.partition, stored, { acks: "all" }),
         running.process.disk.halted,
       );
-      if (ack === GONE) return;
-      this.#unanswered = this.#unanswered.filter((other) => other !== batch);
-      if (batch.sequence > (this.#answered?.sequence ?? -1)) this.#answered = batch;
-      world.probes.sometimes("a batch that was sent again was answered", batch.attempts > 1);
-      noteProduced(world, partition, batch.sent, { ...ack, isStrict: topic.durability === "fsync", powerLosses });
+      if (ack === HALTED) return;
+      this.#unacknowledged = this.#unacknowledged.filter((other) => other !== batch);
+      if (batch.sequence > (this.#lastAcknowledged?.sequence ?? -1)) this.#lastAcknowledged = batch;
+      world.probes.sometimes("a retried batch was acknowledged", batch.attempts > 1);
+      recordAck(world, partition, batch.sent, { ...ack, isDurable: topic.durability === "fsync", powerLosses });
     } catch (thrown) {
-      this.#noteFailure(world, batch, thrown);
+      this.#onFailure(world, batch, thrown);
     }
   }
 
-  #noteFailure(world: World, batch: SentBatch, thrown: unknown): void {
-    noteRefusal(world, thrown);
+  #onFailure(world: World, batch: SentBatch, thrown: unknown): void {
+    recordError(world, thrown);
     this.lastFailure = String(thrown);
     if (!(thrown instanceof SentinelError)) return;
     const { partition, topic } = this;
-    // Nothing will make it fit: this sequence stays open, and a client would begin a new epoch.
+    // The batch can never fit, which leaves a gap in the sequence. A real client would bump its epoch.
     if (thrown.code === "too_large") {
       this.#isGivenUp = true;
-      if (batch.attempts === 1) { for (const sent of batch.sent) sent.outcome = "refused"; }
+      if (batch.attempts === 1) { for (const sent of batch.sent) sent.outcome = "rejected"; }
     }
-    const isNext = (this.#unanswered[0] ?? this.#answered) === batch;
+    const isNext = (this.#unacknowledged[0] ?? this.#lastAcknowledged) === batch;
     const isLost = thrown.code === "out_of_order_sequence" && isNext;
-    const isFinal = isLost || thrown.code === "invalid_producer_epoch";
-    if (!isFinal) return;
-    // A power loss may take what a laxer level has acknowledged, and damage anything: the producer begins anew.
+    const isFatal = isLost || thrown.code === "invalid_producer_epoch";
+    if (!isFatal) return;
+    // A power loss can drop records acknowledged with weaker durability, and corruption can drop any record. A real
+    // producer would then start over.
     this.#isGivenUp = true;
-    if (!topic.isAlwaysFsync || partition.isDamaged) return;
-    world.violate("I21", `${partition.name}: a retry is refused, and nothing before it is missing: ${thrown.message}`);
+    if (!topic.isAlwaysFsync || partition.isCorrupt) return;
+    world.violate(
+      "I21",
+      `${partition.name}: a retry was rejected although no earlier batch was lost: ${thrown.message}`,
+    );
   }
 }
 
-interface KeyedPart {
+interface RequestRecord {
   readonly partition: PartitionModel;
   readonly sent: SentRecord;
   readonly record: RecordInput;
 }
 
-export class KeyedSending implements Insistent {
+export class IdempotencyKeySender implements RetryingSender {
   readonly slot: TopicSlot;
   readonly topic: TopicModel;
   readonly #key: string;
-  readonly #parts: readonly KeyedPart[];
+  readonly #parts: readonly RequestRecord[];
   #attempts = 0;
   #isBusy = false;
   isDone = false;
   lastFailure = "";
 
-  constructor(slot: TopicSlot, topic: TopicModel, key: string, parts: readonly KeyedPart[]) {
+  constructor(slot: TopicSlot, topic: TopicModel, key: string, parts: readonly RequestRecord[]) {
     this.slot = slot;
     this.topic = topic;
     this.#key = key;
     this.#parts = parts;
   }
 
-  static make(actor: ClientActor, slot: TopicSlot, topic: TopicModel, random: SimulatedRandom): KeyedSending {
+  static create(actor: ClientActor, slot: TopicSlot, topic: TopicModel, random: SimulatedRandom): IdempotencyKeySender {
     const key = `key-${actor.world.model.records.size}`;
     const parts = Array.from({ length: random.between(1, 6) }, () => {
       const partition = random.pick(topic.partitions);
       return { partition, ...newRecord(actor, partition, key, random) };
     });
-    return new KeyedSending(slot, topic, key, parts);
+    return new IdempotencyKeySender(slot, topic, key, parts);
   }
 
   async step({ world }: ClientActor, random: SimulatedRandom): Promise<void> {
@@ -185,7 +190,7 @@ export class KeyedSending implements Insistent {
     this.#isBusy = true;
     try {
       await this.#send(world);
-      // Once more, as if the answer had been lost.
+      // Resend as if the response had been lost.
       if (this.isDone && random.chance(1, 3)) await this.#send(world);
     } finally {
       this.#isBusy = false;
@@ -196,42 +201,48 @@ export class KeyedSending implements Insistent {
     const { running, powerLosses } = world.node;
     if (running === null) return;
     this.#attempts += 1;
-    const isAgain = this.isDone;
+    const isReplay = this.isDone;
     const records = this.#parts.map(({ record, partition }) => ({ record, partition: partition.partition }));
     try {
-      const answer = await unlessGone(
+      const response = await unlessHalted(
         running.broker.produceIdempotent(this.topic.name, this.#key, records, { acks: "all" }),
         running.process.disk.halted,
       );
-      if (answer === GONE) return;
-      if (isAgain && !answer.replayed) world.violate("I21", `${this.#key} was answered before, and is stored again`);
-      world.probes.sometimes("a request with a key was answered again", answer.replayed);
-      world.probes.sometimes("a request with a key was finished after a crash", this.#attempts > 1 && !answer.replayed);
-      // What a laxer level has acknowledged may be gone, and the answer still says where it was.
+      if (response === HALTED) return;
+      if (isReplay && !response.replayed) {
+        world.violate("I21", `${this.#key} was already acknowledged, but was stored again`);
+      }
+      world.probes.sometimes("an idempotency key's response was replayed", response.replayed);
+      world.probes.sometimes(
+        "a request with an idempotency key completed on retry",
+        this.#attempts > 1 && !response.replayed,
+      );
+      // With weaker durability the records may have been lost, while the replayed response still contains their
+      // offsets.
       if (!this.topic.isAlwaysFsync) return void (this.isDone = true);
-      for (const outcome of answer.outcomes) {
+      for (const outcome of response.outcomes) {
         if (!outcome.ok) continue;
         const sent = outcome.indexes.map((index) => this.#parts[index]!.sent);
         const { partition } = this.#parts[outcome.indexes[0]!]!;
-        noteProduced(world, partition, sent, { ...outcome.ack, isStrict: true, powerLosses });
+        recordAck(world, partition, sent, { ...outcome.ack, isDurable: true, powerLosses });
       }
-      if (answer.outcomes.every(({ ok }) => ok)) this.isDone = true;
+      if (response.outcomes.every(({ ok }) => ok)) this.isDone = true;
     } catch (thrown) {
-      noteRefusal(world, thrown);
+      recordError(world, thrown);
       this.lastFailure = String(thrown);
       if (thrown instanceof SentinelError && thrown.code === "too_large") {
         this.isDone = true;
-        if (this.#attempts === 1) { for (const { sent } of this.#parts) sent.outcome = "refused"; }
+        if (this.#attempts === 1) { for (const { sent } of this.#parts) sent.outcome = "rejected"; }
       }
       if (thrown instanceof SentinelError && thrown.code === "idempotency_mismatch") {
-        world.violate("I21", `${this.#key} was sent again as it was: ${thrown.message}`);
+        world.violate("I21", `an identical retry of ${this.#key} was rejected: ${thrown.message}`);
       }
     }
   }
 }
 
-/** One round of one that there is, or a new one. */
-export async function insist(
+/** Runs one round of an existing sender, or of a new one. */
+export async function sendWithRetries(
   actor: ClientActor,
   slot: TopicSlot,
   partition: PartitionModel,
@@ -241,18 +252,18 @@ export async function insist(
   const { world } = actor;
   const { topic } = partition;
   if (!topic.isAlwaysFsync) return;
-  const mine = world.insistent.filter((each) => each.slot === slot && each.topic === topic);
-  let next: Insistent | undefined;
+  const candidates = world.retryingSenders.filter((each) => each.slot === slot && each.topic === topic);
+  let next: RetryingSender | undefined;
   if (action === "keyed") {
-    next = mine.find((each) => each instanceof KeyedSending && !each.isDone && random.chance(1, 2)) ??
-      KeyedSending.make(actor, slot, topic, random);
+    next = candidates.find((each) => each instanceof IdempotencyKeySender && !each.isDone && random.chance(1, 2)) ??
+      IdempotencyKeySender.create(actor, slot, topic, random);
   } else {
-    next = mine.find((each) =>
+    next = candidates.find((each) =>
       each instanceof SequencedSender && each.partition === partition && random.chance(2, 3)
     ) ??
       new SequencedSender(slot, partition);
   }
-  if (!mine.includes(next)) world.insistent.push(next);
+  if (!candidates.includes(next)) world.retryingSenders.push(next);
   await next.step(actor, random);
 }
 

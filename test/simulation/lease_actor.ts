@@ -1,12 +1,15 @@
-/** A function that takes records by lease: it works, acknowledges, gives back, comes too late, or is never heard of again. */
+/**
+ * A simulated lease worker. It acquires records and then acknowledges them, releases them, responds too late or
+ * disappears.
+ */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
 import type { AcquiredLease } from "../../src/coordinator/group/lease/leases_api.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import { GONE, unlessGone } from "./broker_actions.ts";
+import { HALTED, unlessHalted } from "./broker_actions.ts";
 import { LEASE_GROUP, LEASE_TOPIC } from "./lease_model.ts";
-import { noteRefusal } from "./outcomes.ts";
+import { recordError } from "./outcomes.ts";
 import type { World } from "./world.ts";
 
 const VALUE = new TextEncoder().encode("work");
@@ -19,33 +22,34 @@ export class LeaseActor {
   constructor(world: World, index: number) {
     this.#world = world;
     this.#name = `worker${index}`;
-    // All workers of a group use one mode.
+    // All workers of a group must use the same mode.
     this.#mode = world.random.stream("lease mode").pick(["ordered", "share"]);
   }
 
   async run(): Promise<void> {
     const world = this.#world;
-    for (let turn = 0; !world.isEnding; turn++) {
-      const random = world.random.stream(`${this.#name} ${turn}`);
+    for (let step = 0; !world.isEnding; step++) {
+      const random = world.random.stream(`${this.#name} ${step}`);
       await world.sleep(random.skewed(200, 2_000) + 1);
-      if (world.isEnding || !world.decides(`${this.#name} ${turn}`, "lease")) continue;
+      if (world.isEnding || !world.decides(`${this.#name} ${step}`, "lease")) continue;
       if (random.chance(1, 3)) await this.#produce(random.between(1, 5));
       else await this.#work(random);
     }
   }
 
-  /** Alone, when nothing is wrong any more: how many records one more call gave, or are left after it. */
+  /**
+   * Runs one round as the only worker after all faults are healed. Returns the number of acquired leases plus
+   * unprocessed records, which is 0 when all work is done.
+   */
   async finish(): Promise<number> {
-    const leases = await this.#take({ recordsMax: 100, waitMs: 1_000, leaseMs: 5_000 });
+    const leases = await this.#acquire({ recordsMax: 100, waitMs: 1_000, leaseMs: 5_000 });
     for (const lease of leases) await this.#acknowledge(lease);
-    return leases.length + this.#world.leases.left;
+    return leases.length + this.#world.leases.remaining;
   }
-
-  // -- Inside -------------------------------------------------------------------------------------------------------
 
   async #produce(count: number): Promise<void> {
     const { epoch } = this.#world.leases;
-    await this.#ask(async (broker) => {
+    await this.#request(async (broker) => {
       if (broker.describeTopic(LEASE_TOPIC) === null) await broker.createTopic(LEASE_TOPIC, { partitions: 1 });
       const records = Array.from({ length: count }, () => ({ record: { key: null, value: VALUE, headers: [] } }));
       for (const outcome of await broker.produceRecords(LEASE_TOPIC, records, { acks: "all" })) {
@@ -60,30 +64,30 @@ export class LeaseActor {
     const { probes } = world;
     const leaseMs = random.pick([100, 1_000, 5_000]);
     const request = { recordsMax: random.between(1, 10), waitMs: random.pick([0, 0, 500]), leaseMs };
-    for (const lease of await this.#take(request)) {
-      probes.sometimes("a lease was given out again", lease.attempt > 1);
-      // Sometimes longer than the lease.
+    for (const lease of await this.#acquire(request)) {
+      probes.sometimes("a lease was redelivered", lease.attempt > 1);
+      // The work sometimes outlasts the lease.
       await world.sleep(random.skewed(200, 2_000) + 1);
       if (random.chance(1, 8)) continue;
       if (random.chance(1, 6)) {
         const claim = parseLeaseToken(lease.token);
         await this.#change({ kind: "nack", claim, delayMs: random.pick([0, 300]), isDead: false });
-      } else if (!await this.#acknowledge(lease)) probes.sometimes("a late acknowledgement was refused");
+      } else if (!await this.#acknowledge(lease)) probes.sometimes("a late acknowledgement was rejected");
     }
   }
 
-  async #take(
-    bounds: { readonly recordsMax: number; readonly waitMs: number; readonly leaseMs: number },
+  async #acquire(
+    limits: { readonly recordsMax: number; readonly waitMs: number; readonly leaseMs: number },
   ): Promise<readonly AcquiredLease[]> {
     const world = this.#world;
     const { epoch } = world.leases;
-    const request = { topics: [LEASE_TOPIC], mode: this.#mode, bytesMax: 100_000, attemptsMax: null, ...bounds };
-    const taken = await this.#ask((broker) => broker.groups.leases.take(LEASE_GROUP, request).result) ?? [];
-    for (const { token, records } of taken) {
+    const request = { topics: [LEASE_TOPIC], mode: this.#mode, bytesMax: 100_000, attemptsMax: null, ...limits };
+    const acquired = await this.#request((broker) => broker.groups.leases.take(LEASE_GROUP, request).result) ?? [];
+    for (const { token, records } of acquired) {
       const { generation } = parseLeaseToken(token)!;
-      world.check(() => world.leases.tell(generation, records.map(({ offset }) => offset), epoch));
+      world.check(() => world.leases.onGranted(generation, records.map(({ offset }) => offset), epoch));
     }
-    return taken;
+    return acquired;
   }
 
   async #acknowledge({ token, records }: AcquiredLease): Promise<boolean> {
@@ -91,29 +95,29 @@ export class LeaseActor {
     const { epoch } = world.leases;
     const claim = parseLeaseToken(token)!;
     const offsets = records.map(({ offset }) => offset);
-    world.leases.work(offsets, epoch);
+    world.leases.onAckSent(offsets, epoch);
     if (!await this.#change({ kind: "ack", claim })) return false;
     world.probes.sometimes("a worker acknowledged records");
     world.check(() => world.leases.acknowledge(claim.generation, offsets, epoch));
     return true;
   }
 
-  /** Whether the worker still had the lease, as far as it was told. */
+  /** Returns whether the broker accepted the change, which means that the worker still held the lease. */
   async #change(change: LeaseChange): Promise<boolean> {
-    const outcomes = await this.#ask((broker) => broker.groups.leases.change(LEASE_GROUP, [change]));
+    const outcomes = await this.#request((broker) => broker.groups.leases.change(LEASE_GROUP, [change]));
     return outcomes?.[0]?.error === null;
   }
 
-  /** Null when the broker is away, dies under the request, or refuses it as requests may be refused. */
-  async #ask<Result>(request: (broker: Broker) => Promise<Result>): Promise<Result | null> {
+  /** Calls the broker. Returns null if the broker is down, dies during the request, or rejects it. */
+  async #request<Result>(request: (broker: Broker) => Promise<Result>): Promise<Result | null> {
     const { running } = this.#world.node;
     if (running === null) return null;
     try {
-      const answer = await unlessGone(request(running.broker), running.process.disk.halted);
-      return answer === GONE ? null : answer;
+      const result = await unlessHalted(request(running.broker), running.process.disk.halted);
+      return result === HALTED ? null : result;
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      noteRefusal(this.#world, thrown);
+      recordError(this.#world, thrown);
       return null;
     }
   }

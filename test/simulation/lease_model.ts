@@ -1,32 +1,35 @@
-/** What the workers with leases were told, and what therefore must hold. */
+/** A model of the lease group. It checks the responses that workers receive against each other. */
 import { Violation } from "./observation.ts";
 
 export const LEASE_GROUP = "workers";
 export const LEASE_TOPIC = "lease.topic";
 
 export class LeaseModel {
-  /** Rises when all that was told may be gone: without fsync a start may find less. */
+  /** Incremented when earlier responses may no longer hold. Without fsync, a restart can lose acknowledged state. */
   epoch = 0;
-  /** Records that are stored for certain. */
+  /** Offsets of the records that are known to be stored. */
   #stored = new Set<number>();
-  /** Each record's newest lease that a worker was told of. */
-  #told = new Map<number, number>();
-  /** The lease with which each record was acknowledged. */
+  /** The generation of the newest lease granted for each record. */
+  #granted = new Map<number, number>();
+  /** The generation of the lease under which each record was acknowledged. */
   #acknowledged = new Map<number, number>();
-  /** Records whose worker has done them and said so, whether it was heard or not. */
-  #worked = new Set<number>();
+  /** Records for which a worker has sent an acknowledgement, whether or not the broker received it. */
+  #processed = new Set<number>();
   #generations = new Set<number>();
-  /** Below it an offset may have been given out, lost, and used again: the group takes the new record for the old one. */
+  /**
+   * Offsets below this one may have been leased, lost and reused. The group then mistakes the new record for the old
+   * one.
+   */
   #reusedBelow = 0;
 
-  /** A start that may have lost what was not synced. */
+  /** Call after a restart that may have lost unsynced data. */
   forget(): void {
     this.epoch += 1;
-    for (const offset of this.#told.keys()) this.#reusedBelow = Math.max(this.#reusedBelow, offset + 1);
+    for (const offset of this.#granted.keys()) this.#reusedBelow = Math.max(this.#reusedBelow, offset + 1);
     this.#stored = new Set();
-    this.#told = new Map();
+    this.#granted = new Map();
     this.#acknowledged = new Map();
-    this.#worked = new Set();
+    this.#processed = new Set();
     this.#generations = new Set();
   }
 
@@ -34,23 +37,23 @@ export class LeaseModel {
     if (epoch === this.epoch && offset >= this.#reusedBelow) this.#stored.add(offset);
   }
 
-  /** Records that no worker has done. */
-  get left(): number {
-    return [...this.#stored].filter((offset) => !this.#worked.has(offset)).length;
+  /** The number of records that no worker has processed. */
+  get remaining(): number {
+    return [...this.#stored].filter((offset) => !this.#processed.has(offset)).length;
   }
 
-  /** An acknowledgement is sent: it may count from now on. */
-  work(offsets: readonly number[], epoch: number): void {
-    if (epoch === this.epoch) { for (const offset of offsets) this.#worked.add(offset); }
+  /** Records that an acknowledgement was sent. It may take effect at any time from now on. */
+  onAckSent(offsets: readonly number[], epoch: number): void {
+    if (epoch === this.epoch) { for (const offset of offsets) this.#processed.add(offset); }
   }
 
-  /** A worker has these records now, and whoever had them before has them no more. */
-  tell(generation: number, offsets: readonly number[], epoch: number): void {
+  /** Records a new lease, which supersedes all earlier leases of these records. */
+  onGranted(generation: number, offsets: readonly number[], epoch: number): void {
     if (epoch !== this.epoch) return;
-    if (this.#generations.has(generation)) throw new Violation("lease", `lease ${generation} was given out twice`);
+    if (this.#generations.has(generation)) throw new Violation("lease", `lease ${generation} was granted twice`);
     this.#generations.add(generation);
     for (const offset of offsets) {
-      this.#told.set(offset, Math.max(generation, this.#told.get(offset) ?? 0));
+      this.#granted.set(offset, Math.max(generation, this.#granted.get(offset) ?? 0));
       this.#check(offset);
     }
   }
@@ -63,14 +66,17 @@ export class LeaseModel {
     }
   }
 
-  /** In whatever order the answers came: an acknowledged record is in no newer lease, and an old lease acknowledges nothing. */
+  /**
+   * Regardless of response order, an acknowledged record must not be in a newer lease, and a superseded lease must not
+   * acknowledge a record.
+   */
   #check(offset: number): void {
     const done = this.#acknowledged.get(offset);
-    const told = this.#told.get(offset);
-    if (done === undefined || told === undefined || told <= done || offset < this.#reusedBelow) return;
+    const granted = this.#granted.get(offset);
+    if (done === undefined || granted === undefined || granted <= done || offset < this.#reusedBelow) return;
     throw new Violation(
       "lease",
-      `record ${offset} was acknowledged with lease ${done}, and given out again as ${told}`,
+      `record ${offset} was acknowledged under lease ${done}, but leased again as ${granted}`,
     );
   }
 }

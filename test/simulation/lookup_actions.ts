@@ -1,4 +1,4 @@
-/** Looking for a key's newest record, over a client's connection. */
+/** Looks up the newest record of a key over a client's connection. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { encodeHex } from "../bytes/hex.ts";
@@ -7,8 +7,8 @@ import { newestAcknowledged } from "./checkers/newest_of_key.ts";
 import type { ClientActor } from "./client_actor.ts";
 import { type PartitionModel, TABLE_KEYS } from "./model.ts";
 
-/** One lookup of a random key; true when it was answered. */
-export function lookUpSome(
+/** Looks up a random key. Returns whether the lookup succeeded. */
+export function lookUpRandomKey(
   actor: ClientActor,
   client: NativeClient,
   partition: PartitionModel,
@@ -31,7 +31,7 @@ export async function lookUp(
   try {
     const parameters = { topic: topic.name, partition: partition.partition, key, waitMs };
     const { record, highWatermark: upTo } = await client.getByKey(parameters);
-    // An answer that was under way when the power went may show what is gone since.
+    // A response that was in flight during a power loss may contain a record that has since been lost.
     if (world.node.powerLosses !== powerLosses && !topic.isAlwaysFsync) return false;
     const records = record === null ? [] : [record];
     world.observe({ kind: "lookup", partition, key: text, records, highWatermark: upTo, before });
@@ -39,10 +39,10 @@ export async function lookUp(
     return true;
   } catch (thrown) {
     world.probes.sometimes(
-      "a lookup was told that the index is behind",
+      "a lookup failed with key_index_behind",
       thrown instanceof SentinelError && thrown.code === "key_index_behind",
     );
-    actor.noteFailure(thrown);
+    actor.onFailure(thrown);
     return false;
   }
 }

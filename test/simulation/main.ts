@@ -1,6 +1,6 @@
 /**
- * `npm run simulate -- [--seeds N] [--seed S] [--scenario NAME] [--script FILE]`: runs seeds, and tells of the first
- * violation with the line that replays it and a script from which everything that it does not need was taken out.
+ * `npm run simulate -- [--seeds N] [--seed S] [--scenario NAME] [--script FILE]`: runs seeds and reports the first
+ * violation, with a command that replays it and a shrunk script that reproduces it.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -15,21 +15,21 @@ import { shrink } from "./shrink.ts";
 import { worldOf, WORLDS } from "./worlds.ts";
 
 const runtime = "Deno" in globalThis ? "deno" : "bun";
-/** Fewer seeds do not pay for the start of a process. */
-const SEEDS_A_JOB_MIN = 10;
+/** With fewer seeds, starting a worker process costs more than it saves. */
+const SEEDS_PER_JOB_MIN = 10;
 
-const HELP = `npm run simulate -- [OPTION...]: runs the real code in a world where a seed decides all that happens
+const HELP = `npm run simulate -- [OPTION...]: runs the real code in a deterministic simulation driven by a seed
 
-  --seeds N        so many seeds (100)
-  --seed S         the first seed (1); alone: only this one
-  --scenario NAME  see below (mixed)
-  --jobs N         processes (one for each core)
-  --runtime NAME   bun, deno, or both: then their traces must agree
-  --keep-going     a line for each violation, and on to the next seed
-  --no-shrink      does not look for a smaller run with the same violation
-  --probes         how often each rare thing has happened
-  --script FILE    what a violation was shrunk to
-${WORLDS.map(({ about, scenarios }) => `\nScenarios of ${about}:\n  ${scenarios.join("\n  ")}`).join("\n")}`;
+  --seeds N        number of seeds to run (default: 100)
+  --seed S         first seed (default: 1); without --seeds, runs only this seed
+  --scenario NAME  one of the scenarios below (default: mixed)
+  --jobs N         number of worker processes (default: one per core)
+  --runtime NAME   bun, deno, or both; with both, their traces must match
+  --keep-going     print one line per violation and continue with the next seed
+  --no-shrink      do not search for a smaller run with the same violation
+  --probes         print how often each coverage probe fired
+  --script FILE    replay a script that shrinking wrote
+${WORLDS.map(({ about, scenarios }) => `\nScenarios for ${about}:\n  ${scenarios.join("\n  ")}`).join("\n")}`;
 
 interface Options {
   readonly seeds: number;
@@ -39,7 +39,7 @@ interface Options {
   readonly scriptFile: string | null;
   readonly shrinks: boolean;
   readonly showsProbes: boolean;
-  /** One line for each violation, and on to the next seed. */
+  /** Prints one line per violation and continues with the next seed. */
   readonly keepsGoing: boolean;
 }
 
@@ -58,7 +58,7 @@ function readOptions(): Options {
   });
   const number = (name: "seeds" | "seed" | "jobs", fallback: number): number => {
     const value = values[name] ?? String(fallback);
-    if (!/^\d{1,9}$/.test(value)) throw new Error(`--${name} is a number from 0 to 999999999, not ${value}`);
+    if (!/^\d{1,9}$/.test(value)) throw new Error(`--${name} must be a number from 0 to 999999999, got ${value}`);
     return Number(value);
   };
   return {
@@ -76,7 +76,7 @@ function readOptions(): Options {
 async function main(options: Options): Promise<number> {
   const world = worldOf(options.scenario);
   const probes = new Probes(world.probes);
-  let processorMs = 0;
+  let cpuMs = 0;
   let virtualMs = 0;
   let events = 0;
   let violations = 0;
@@ -87,9 +87,11 @@ async function main(options: Options): Promise<number> {
     ? [parseScript(readFileSync(options.scriptFile, "utf8"))]
     : Array.from({ length: options.seeds }, (_, at) => scriptOf(options.seed + at, options.scenario));
   let failed: Script | null = null;
-  for await (const outcome of runSeeds(scripts, Math.min(options.jobs, Math.floor(scripts.length / SEEDS_A_JOB_MIN)))) {
+  for await (
+    const outcome of runSeeds(scripts, Math.min(options.jobs, Math.floor(scripts.length / SEEDS_PER_JOB_MIN)))
+  ) {
     const { script } = outcome;
-    processorMs += outcome.processorMs;
+    cpuMs += outcome.cpuMs;
     done += 1;
     virtualMs += outcome.virtualMs;
     events += outcome.events;
@@ -108,40 +110,40 @@ async function main(options: Options): Promise<number> {
     }
   }
   if (process.stderr.isTTY) process.stderr.write("\r\x1b[K");
-  if (failed !== null) await tell(failed, await run(failed), options);
+  if (failed !== null) await reportViolation(failed, await run(failed), options);
   if (options.showsProbes) {
     for (const [probe, count] of probes.fired) console.log(`${String(count).padStart(9)}  ${probe}`);
   }
   if (violations === 0 && done >= 100 && options.scenario === world.scenarios[0]) {
-    for (const probe of probes.silent) console.log(`never in ${done} seeds: ${probe}`);
+    for (const probe of probes.silent) console.log(`probe never fired in ${done} seeds: ${probe}`);
   }
-  const seconds = processorMs / 1_000;
+  const seconds = cpuMs / 1_000;
   const hours = (virtualMs / 3_600_000).toFixed(2);
   const speed = Math.round(virtualMs / 1_000 / seconds);
   const hash = [first, second].map((word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
-  if (options.showsProbes) console.log(`${events} events, ${Math.round(events / seconds)} a second`);
+  if (options.showsProbes) console.log(`${events} events, ${Math.round(events / seconds)} per second`);
   console.log(
-    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds a second and core, ${violations} violations, trace ${hash}`,
+    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds per CPU second, ${violations} violations, trace ${hash}`,
   );
   return violations === 0 ? 0 : 1;
 }
 
-async function tell(script: Script, outcome: RunOutcome, options: Options): Promise<void> {
+async function reportViolation(script: Script, outcome: RunOutcome, options: Options): Promise<void> {
   const commit = spawnSync("git", ["describe", "--always", "--dirty"], { encoding: "utf8" }).stdout?.trim();
   const replay = `npm run simulate -- --seed ${script.seed} --scenario ${script.scenario} --runtime ${runtime}` +
     (commit ? `  # at commit ${commit}` : "");
   if (!options.shrinks) {
     showEvents(outcome);
-    console.log(`seed ${script.seed}: ${textOf(outcome)}\n${replay}`);
+    console.log(`seed ${script.seed}: ${describeViolation(outcome)}\n${replay}`);
     return;
   }
-  console.log(`seed ${script.seed}: ${textOf(outcome)}\n${replay}`);
+  console.log(`seed ${script.seed}: ${describeViolation(outcome)}\n${replay}`);
   const small = await shrink(script, outcome, run);
   const file = `simulation-${script.seed}.json`;
   writeFileSync(file, `${JSON.stringify(small.script, null, 2)}\n`);
   showEvents(small.outcome);
-  for (const [decision, what] of small.outcome.decisions) console.log(`${decision.padEnd(14)} ${what}`);
-  console.log(`without what it does not need: ${textOf(small.outcome)}`);
+  for (const [decision, description] of small.outcome.decisions) console.log(`${decision.padEnd(14)} ${description}`);
+  console.log(`after shrinking: ${describeViolation(small.outcome)}`);
   console.log(`npm run simulate -- --script ${file} --runtime ${runtime}`);
 }
 
@@ -151,7 +153,7 @@ function showEvents({ lastEvents }: RunOutcome): void {
   }
 }
 
-function textOf({ violation }: RunOutcome): string {
+function describeViolation({ violation }: RunOutcome): string {
   return (violation?.name === "Violation" ? violation.message : violation?.stack) ?? "no violation";
 }
 

@@ -1,4 +1,6 @@
-/** What the clients know: topics and their incarnations, records by id, and which offsets were promised to last. */
+/**
+ * The clients' model of the broker: topics and their incarnations, records by id, and the offsets that must be durable.
+ */
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
@@ -10,36 +12,41 @@ import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 export interface SentRecord {
   readonly id: number;
   readonly digest: number;
-  /** In hexadecimal; null without one. */
+  /** The key in hexadecimal, or null if the record has none. */
   readonly key: string | null;
   readonly isTombstone: boolean;
   readonly topicName: string;
   readonly partition: number;
-  /** The connection it went over, and its place in the order of sending there. */
+  /** The connection that carried the record. `order` is the record's position in that connection's send order. */
   readonly session: string;
   readonly order: number;
-  /** `refused`: it must never be seen. */
-  outcome: "unknown" | "acked" | "refused";
+  /** A `rejected` record must never be read. */
+  outcome: "unknown" | "acked" | "rejected";
 }
 
 /** One partition of one incarnation of a topic. */
 export class PartitionModel {
   readonly topic: TopicModel;
   readonly partition: number;
-  /** Which record has which offset, from acknowledgements and reads. */
+  /** The record at each offset, as learned from acknowledgements and reads. */
   readonly known = new Map<number, SentRecord>();
   readonly offsetOf = new Map<SentRecord, number>();
   /** Offsets that were acknowledged. */
   readonly acked = new Set<number>();
-  /** Below it everything survives a power loss. */
-  strictEnd = 0;
-  /** At or above `strictEnd` and known before a power loss: may be gone, and their offsets used again. */
-  readonly optional = new Set<number>();
+  /** All records below this offset must survive a power loss. */
+  durableEnd = 0;
+  /**
+   * Offsets at or above `durableEnd` that were known before a power loss. Their records may be lost, and the offsets
+   * reused.
+   */
+  readonly maybeLost = new Set<number>();
   logStart = 0;
   highWatermark = 0;
-  trimAskedMax = 0;
-  /** The device has changed bytes of its log: it may be offline, it may never answer wrongly. */
-  isDamaged = false;
+  trimRequestedMax = 0;
+  /**
+   * Whether corruption was injected into the log. The partition may then go offline, but must never return wrong data.
+   */
+  isCorrupt = false;
 
   constructor(topic: TopicModel, partition: number) {
     this.topic = topic;
@@ -50,19 +57,19 @@ export class PartitionModel {
     return `${this.topic.name}-${this.partition} (${this.topic.topicId})`;
   }
 
-  /** A weak record may be gone after the power was. */
+  /** Marks all non-durable records as possibly lost. */
   losePower(): void {
-    this.highWatermark = Math.min(this.highWatermark, this.strictEnd);
-    for (const offset of this.known.keys()) if (offset >= this.strictEnd) this.optional.add(offset);
+    this.highWatermark = Math.min(this.highWatermark, this.durableEnd);
+    for (const offset of this.known.keys()) if (offset >= this.durableEnd) this.maybeLost.add(offset);
   }
 
-  /** Forgets a record that a power loss may have taken, as its offset is used again. */
+  /** Forgets a record that was lost in a power loss, because its offset has been reused. */
   forget(offset: number): void {
     const record = this.known.get(offset);
     if (record !== undefined) this.offsetOf.delete(record);
     this.known.delete(offset);
     this.acked.delete(offset);
-    this.optional.delete(offset);
+    this.maybeLost.delete(offset);
   }
 }
 
@@ -71,11 +78,13 @@ export class TopicModel {
   readonly topicId: string;
   readonly partitions: PartitionModel[] = [];
   durability: Durability;
-  /** It has never had another level: what is visible is durable. */
+  /** Whether the durability level has always been fsync, so that every visible record is durable. */
   isAlwaysFsync: boolean;
-  /** Retention may remove segments. */
-  isRetained: boolean;
-  /** Of each key the newest record stays; tombstones stay for longer than a run takes. */
+  /** Whether retention may delete segments. */
+  hasRetention: boolean;
+  /**
+   * Whether only the newest record of each key is guaranteed to stay. Tombstones are retained for longer than any run.
+   */
   readonly isCompacted: boolean;
   readonly engine: StorageEngine;
 
@@ -85,7 +94,7 @@ export class TopicModel {
     options: {
       partitions: number;
       durability: Durability;
-      isRetained: boolean;
+      hasRetention: boolean;
       isCompacted?: boolean;
       engine?: StorageEngine;
     },
@@ -94,7 +103,7 @@ export class TopicModel {
     this.topicId = topicId;
     this.durability = options.durability;
     this.isAlwaysFsync = options.durability === "fsync";
-    this.isRetained = options.isRetained;
+    this.hasRetention = options.hasRetention;
     this.isCompacted = options.isCompacted ?? false;
     this.engine = options.engine ?? "log";
     this.grow(options.partitions);
@@ -110,11 +119,11 @@ export class TopicModel {
   }
 }
 
-/** A name that topics have, one after another. Making and deleting excludes everything else on the name. */
+/** A topic name, used by successive topics. Creation and deletion exclude all other operations on the name. */
 export class TopicSlot {
   readonly name: string;
   topic: TopicModel | null = null;
-  /** It had a topic before: the next one must start empty. */
+  /** Whether an earlier topic had this name. The next one must still start empty. */
   hadTopic = false;
   shared = 0;
   isExclusive = false;
@@ -127,17 +136,17 @@ export class TopicSlot {
 export class Model {
   readonly slots: TopicSlot[] = [];
   readonly records = new Map<number, SentRecord>();
-  /** Directories whose files the device has changed, also of names that are not used any more. */
-  readonly damagedDirectories = new Set<string>();
-  /** Index files that the device has changed, as paths. */
-  readonly damagedIndexes = new Set<string>();
+  /** Partition directories with injected corruption, including those of retired topic names. */
+  readonly corruptDirectories = new Set<string>();
+  /** Paths of index files with injected corruption. */
+  readonly corruptIndexes = new Set<string>();
   #nextSlot = 0;
 
   addSlot(): void {
     this.slots.push(new TopicSlot(`topic.${this.#nextSlot++}`));
   }
 
-  /** What happened to the name is not known, and may still happen: nobody uses it again. */
+  /** Stops using a topic name, because an admin request with an unknown outcome may still take effect on it. */
   retire(slot: TopicSlot): void {
     this.slots.splice(this.slots.indexOf(slot), 1);
     this.addSlot();
@@ -147,7 +156,7 @@ export class Model {
     for (const slot of this.slots) if (slot.topic !== null) yield* slot.topic.partitions;
   }
 
-  /** A record of its own, known by its id from now on. */
+  /** Creates and registers a record that carries a unique id. */
   newRecord(
     random: SimulatedRandom,
     to: { topicName: string; partition: number; session: string; order: number },
@@ -171,7 +180,7 @@ export class Model {
     return { sent, record };
   }
 
-  /** Whose record this is, or undefined for one that nobody sent. */
+  /** Identifies a record by its embedded id. Returns undefined if no such record was sent. */
   sentRecordOf(record: Pick<RecordInput, "value" | "headers">): SentRecord | undefined {
     const bytes = record.headers.find((header) => header.key === "id")?.value ?? record.value;
     if (bytes === null || bytes === undefined || bytes.length < 4) return undefined;
@@ -179,7 +188,7 @@ export class Model {
   }
 }
 
-/** Keys of compacted topics: a few, so that most records are superseded. */
+/** The keys for compacted topics. There are only a few, so that most records are superseded. */
 export const TABLE_KEYS: readonly Uint8Array[] = Array.from({ length: 6 }, (_, at) => Uint8Array.of(at));
 
 function keyOf(random: SimulatedRandom, isCompacted: boolean): Uint8Array | null {
@@ -187,7 +196,7 @@ function keyOf(random: SimulatedRandom, isCompacted: boolean): Uint8Array | null
   return random.chance(1, 3) ? null : random.bytes(random.below(12));
 }
 
-/** A checksum over all that a record must keep. */
+/** Returns a checksum of all record fields that the broker must preserve. */
 export function digestOf(record: Pick<RecordInput, "key" | "value" | "headers">, timestamp: number): number {
   let digest = crc32c(new TextEncoder().encode(`${timestamp} ${record.headers.length}`));
   const add = (bytes: Uint8Array | null): void => {

@@ -1,9 +1,9 @@
-/** What goes wrong, one thing after another, with quiet times between. */
+/** Injects faults into the single-broker world, one at a time, with quiet periods between them. */
 import type { DiskFault } from "../../adapters/simulation/disk_faults.ts";
 import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { BROKER_ADDRESS } from "./broker_node.ts";
-import { damageIndex, damageLog, rememberSector, restoreSector } from "./corruption.ts";
+import { corruptIndex, corruptLog, rememberSector, restoreSector } from "./corruption.ts";
 import { recoverTwice } from "./double_recovery.ts";
 import { FAULT_NAMES, type FaultName } from "./swarm.ts";
 import type { World } from "./world.ts";
@@ -18,17 +18,17 @@ export class Nemesis {
   async run(): Promise<void> {
     const world = this.#world;
     const { faultEveryMs } = world.configuration;
-    for (let turn = 0; !world.isEnding; turn++) {
-      const random = world.random.stream(`nemesis ${turn}`);
+    for (let step = 0; !world.isEnding; step++) {
+      const random = world.random.stream(`nemesis ${step}`);
       await world.sleep(random.between(1, 2 * faultEveryMs));
       const fault = random.pick(FAULT_NAMES);
-      // A quarter of the time nothing happens: recovery from a fault must be seen, too.
+      // Skip a quarter of the steps, so that recovery from faults is exercised too.
       const isQuiet = random.chance(1, 4) || !world.hasFault(fault) || world.isEnding;
-      if (!isQuiet && world.decides(`nemesis ${turn}`, fault)) await this.#do(fault, random);
+      if (!isQuiet && world.decides(`nemesis ${step}`, fault)) await this.#inject(fault, random);
     }
   }
 
-  async #do(fault: FaultName, random: SimulatedRandom): Promise<void> {
+  async #inject(fault: FaultName, random: SimulatedRandom): Promise<void> {
     const world = this.#world;
     const { node } = world;
     world.scheduler.trace.record(world.scheduler.nowUs, `fault ${fault}`, 0);
@@ -56,11 +56,11 @@ export class Nemesis {
       case "disk full":
         return await this.#fillDisk(random);
       case "no descriptors":
-        return await this.#takeDescriptors(random);
+        return await this.#exhaustDescriptors(random);
       case "slow disk":
         return await this.#slowDisk(random);
       case "cut link":
-        return await this.#cutLink(random);
+        return await this.#blockLink(random);
       case "lost connections":
         world.networks.resetBetween(`client${random.below(world.configuration.clients)}`, BROKER_ADDRESS.host);
         return;
@@ -68,25 +68,25 @@ export class Nemesis {
         if (node.process !== null) node.process.clock.wallOffsetMs += random.between(-600_000, 600_000);
         return;
       case "bit rot":
-        return await this.#damage(() => damageLog(world, random));
+        return await this.#corruptOffline(() => corruptLog(world, random));
       case "bad index":
-        return await this.#damage(() => damageIndex(world, random));
+        return await this.#corruptOffline(() => corruptIndex(world, random));
       case "stale sector":
         return await this.#restoreSector(random);
     }
   }
 
-  // -- Ends of the process ------------------------------------------------------------------------------------------
+  // -- Process faults -----------------------------------------------------------------------------------------------
 
   async #restartAfter(random: SimulatedRandom, end: () => void): Promise<void> {
     const { node } = this.#world;
     if (node.process === null) return;
     end();
     await this.#world.sleep(random.between(1, 1_000));
-    await this.#startAgain(random);
+    await this.#restart(random);
   }
 
-  async #startAgain(random: SimulatedRandom): Promise<void> {
+  async #restart(random: SimulatedRandom): Promise<void> {
     const world = this.#world;
     if (random.chance(1, 4)) await recoverTwice(world, random);
     if (world.node.process === null) world.node.start();
@@ -97,7 +97,7 @@ export class Nemesis {
     if (node.running === null) return;
     await node.stop();
     await this.#world.sleep(random.between(1, 500));
-    await this.#startAgain(random);
+    await this.#restart(random);
   }
 
   async #crashInRecovery(random: SimulatedRandom): Promise<void> {
@@ -109,12 +109,12 @@ export class Nemesis {
       else node.losePower(powerLoss(random));
       await world.sleep(random.between(1, 50));
       if (node.process === null) node.start();
-      // In the middle of the start, or a little behind it.
+      // The next crash happens during startup or shortly after it.
       await world.sleep(random.below(random.pick([3, 30, 300])) + 1);
     }
   }
 
-  // -- Faults of the disk -------------------------------------------------------------------------------------------
+  // -- Disk faults --------------------------------------------------------------------------------------------------
 
   #failOnce(fault: Pick<DiskFault, "operation" | "effect">): void {
     const { process } = this.#world.node;
@@ -125,67 +125,71 @@ export class Nemesis {
     const world = this.#world;
     const { volume } = world;
     volume.capacityBytes -= Math.max(0, volume.freeBytes - random.below(20_000));
-    world.node.setScarce(true);
+    world.node.setExhausted(true);
     await world.sleep(random.between(100, 3_000));
     volume.capacityBytes = world.volume.capacityBytes = 2 ** 40;
-    world.node.setScarce(false);
+    world.node.setExhausted(false);
   }
 
-  async #takeDescriptors(random: SimulatedRandom): Promise<void> {
+  async #exhaustDescriptors(random: SimulatedRandom): Promise<void> {
     const world = this.#world;
     const { process } = world.node;
     if (process === null) return;
     process.disk.faults.openFilesMax = process.disk.openFiles + random.below(3);
-    world.node.setScarce(true);
+    world.node.setExhausted(true);
     await world.sleep(random.between(100, 2_000));
     process.disk.faults.openFilesMax = Infinity;
-    world.node.setScarce(false);
+    world.node.setExhausted(false);
   }
 
   async #slowDisk(random: SimulatedRandom): Promise<void> {
     const world = this.#world;
-    const { pace } = world.node;
+    const { latency: pace } = world.node;
     pace.timing = { cachedUs: 500, syncUs: 50_000, stallOneIn: 20, stallUs: random.pick([1_000_000, 30_000_000]) };
     await world.sleep(random.between(100, 3_000));
     pace.timing = world.configuration.diskTiming;
   }
 
-  /** A sector shows what it held some time ago: a write that the device has answered and never done. */
+  /**
+   * Reverts a sector to earlier contents. This simulates a lost write, which the device acknowledged but never
+   * performed.
+   */
   async #restoreSector(random: SimulatedRandom): Promise<void> {
     const old = rememberSector(this.#world, random);
     if (old === null) return;
     await this.#world.sleep(random.between(100, 3_000));
-    await this.#damage(() => restoreSector(this.#world, old));
+    await this.#corruptOffline(() => restoreSector(this.#world, old));
   }
 
-  /** Damages what is on the device while no broker runs. */
-  async #damage(damage: () => void): Promise<void> {
+  /** Stops the broker, corrupts its disk, and starts it again. */
+  async #corruptOffline(corrupt: () => void): Promise<void> {
     const world = this.#world;
     if (world.node.running === null || world.node.needsRestart) return;
-    // After a clean stop every byte is below the recovery point: what changes there is damage, not a torn tail.
+    // After a clean shutdown all data is below the recovery point, so the broker must treat any change as corruption
+    // instead of a torn tail.
     await world.node.stop();
-    if (world.node.hasStoppedCleanly) damage();
+    if (world.node.hasStoppedCleanly) corrupt();
     await world.sleep(10);
     if (world.node.process === null) world.node.start();
   }
 
-  // -- Faults of the network ----------------------------------------------------------------------------------------
+  // -- Network faults -----------------------------------------------------------------------------------------------
 
-  async #cutLink(random: SimulatedRandom): Promise<void> {
+  async #blockLink(random: SimulatedRandom): Promise<void> {
     const world = this.#world;
     const client = `client${random.below(world.configuration.clients)}`;
     const [from, to] = random.chance(1, 2) ? [client, BROKER_ADDRESS.host] : [BROKER_ADDRESS.host, client];
     const isBoth = random.chance(1, 2);
     world.networks.block(from, to);
     if (isBoth) world.networks.block(to, from);
-    world.probes.sometimes("a link stood still");
+    world.probes.sometimes("a network link was blocked");
     await world.sleep(random.between(10, random.pick([500, 12_000])));
     if (random.chance(1, 4)) world.networks.resetBetween(from, to);
     world.networks.unblockAll();
   }
 }
 
-/** What a power loss leaves this time. */
+/** Chooses which unsynced data survives a power loss. */
 export function powerLoss(random: SimulatedRandom): PowerLoss {
   switch (random.below(6)) {
     case 0:

@@ -1,63 +1,66 @@
-/** What the clients see, as the checkers are told. */
+/** The client observations that are passed to the checkers. */
 import type { StoredRecord } from "../../src/records/record.ts";
 import type { Model, PartitionModel, SentRecord } from "./model.ts";
 
-/** The records of one produce, in order, have the offsets from `first` on. */
+/** An acknowledged produce request. Its records have consecutive offsets starting at `first`. */
 export interface Acknowledged {
   readonly kind: "acknowledged";
   readonly partition: PartitionModel;
   readonly first: number;
   readonly records: readonly SentRecord[];
-  /** The topic's level promised that it survives a power loss. */
-  readonly isStrict: boolean;
+  /** Whether the topic's durability level guarantees that the records survive a power loss. */
+  readonly isDurable: boolean;
 }
 
-export interface ReadAnswer {
+export interface ReadResponse {
   readonly kind: "read";
   readonly partition: PartitionModel;
-  /** The offset asked for, or null for `earliest` and `latest`. */
-  readonly asked: number | null;
+  /** The requested offset, or null for `earliest` and `latest`. */
+  readonly requested: number | null;
   readonly records: readonly StoredRecord[];
   readonly next: number;
   readonly highWatermark: number;
   readonly logStart: number;
-  /** What was known when the read began: nothing may be older in its answer. */
+  /** The state known when the read started. The response must not reflect an older state. */
   readonly before: { readonly highWatermark: number; readonly logStart: number };
 }
 
-/** What a lookup by key answered. */
-export interface LookupAnswer {
+/** The result of a key lookup. */
+export interface LookupResponse {
   readonly kind: "lookup";
   readonly partition: PartitionModel;
   /** In hexadecimal. */
   readonly key: string;
-  /** One, or none. */
+  /** Contains at most one record. */
   readonly records: readonly StoredRecord[];
   readonly highWatermark: number;
-  /** What was known when the lookup began: the newest acknowledged record of the key that must be there, −1 for none. */
+  /**
+   * The state known when the lookup started. `newest` is the offset of the key's newest acknowledged record that must
+   * exist, or −1.
+   */
   readonly before: { readonly highWatermark: number; readonly newest: number };
 }
 
-/** A read at `asked` was refused, as the partition holds [earliest, tail]. */
+/** A fetch at `requested` was rejected because the partition spans [earliest, tail]. */
 export interface OutOfRange {
   readonly kind: "out-of-range";
   readonly partition: PartitionModel;
-  readonly asked: number;
+  readonly requested: number;
   readonly earliest: number;
   readonly tail: number;
-  /** What was to last when the read began. */
+  /** The durable end offset when the read started. */
   readonly before: { readonly strictEnd: number };
 }
 
-/** The last word: everything that a partition holds, read when all faults are over. */
-export interface WholePartition {
-  readonly kind: "whole";
+/** The final offset range of a partition, reported after all faults are healed and all records are read. */
+export interface FinalState {
+  readonly kind: "final";
   readonly partition: PartitionModel;
   readonly logStart: number;
   readonly end: number;
 }
 
-export type Observation = Acknowledged | ReadAnswer | LookupAnswer | OutOfRange | WholePartition;
+export type Observation = Acknowledged | ReadResponse | LookupResponse | OutOfRange | FinalState;
 
 export class Violation extends Error {
   override readonly name = "Violation";
@@ -69,5 +72,5 @@ export class Violation extends Error {
   }
 }
 
-/** Looks at every observation, and throws a `Violation` when one cannot be. */
+/** Inspects every observation and throws a `Violation` if it breaks an invariant. */
 export type Checker = (observation: Observation, model: Model) => void;

@@ -1,10 +1,10 @@
-/** What the outcome of a request says of the world, whoever asked. */
+/** Updates the model and the probes with the outcome of a request. Shared by all actors. */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { PartitionModel, SentRecord } from "./model.ts";
 import type { World } from "./world.ts";
 
-/** Records were acknowledged with offsets from `first` on. */
-export function noteProduced(
+/** Records an acknowledgement whose offsets start at `ack.first`. */
+export function recordAck(
   world: World,
   partition: PartitionModel,
   records: readonly SentRecord[],
@@ -12,7 +12,7 @@ export function noteProduced(
     readonly partition: number;
     readonly first: number;
     readonly count: number;
-    readonly isStrict: boolean;
+    readonly isDurable: boolean;
     readonly powerLosses: number;
   },
 ): void {
@@ -20,23 +20,23 @@ export function noteProduced(
   if (ack.count !== records.length || ack.partition !== partition.partition) {
     world.violate(
       "I49",
-      `${partition.name}: ${records.length} records were sent, ${ack.count} in ${ack.partition} acknowledged`,
+      `${partition.name}: sent ${records.length} records, but partition ${ack.partition} acknowledged ${ack.count}`,
     );
   }
   for (const record of records) record.outcome = "acked";
-  // The answer of a laxer level that was under way when the power went promises nothing any more.
-  if (!ack.isStrict && world.node.powerLosses !== ack.powerLosses) return;
-  world.observe({ kind: "acknowledged", partition, first: ack.first, records, isStrict: ack.isStrict });
+  // A non-durable acknowledgement that was in flight during a power loss no longer guarantees anything.
+  if (!ack.isDurable && world.node.powerLosses !== ack.powerLosses) return;
+  world.observe({ kind: "acknowledged", partition, first: ack.first, records, isDurable: ack.isDurable });
 }
 
-/** A failure that a client heard of. An internal error is a bug, whatever the disk did. */
-export function noteRefusal(world: World, thrown: unknown): void {
+/** Records an error that a client received. An internal error is always a bug, regardless of disk faults. */
+export function recordError(world: World, thrown: unknown): void {
   const { probes } = world;
   if (thrown instanceof SentinelError) {
-    if (thrown.code === "internal") world.violate("I48", `the broker has a bug: ${thrown.message}`);
-    probes.sometimes("a full disk refused a produce", thrown.message.includes("no space"));
-    probes.sometimes("descriptors ran out", thrown.message.includes("too many open files"));
+    if (thrown.code === "internal") world.violate("I48", `internal error: ${thrown.message}`);
+    probes.sometimes("a request failed on a full disk", thrown.message.includes("no space"));
+    probes.sometimes("file descriptors ran out", thrown.message.includes("too many open files"));
   } else {
-    probes.sometimes("a connection was lost with requests under way");
+    probes.sometimes("a connection was lost with requests in flight");
   }
 }

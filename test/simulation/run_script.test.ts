@@ -1,4 +1,4 @@
-/** The simulation itself: the same seed is the same run, and what it is there to find it finds. */
+/** Verifies that the simulation is deterministic and detects injected bugs. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
@@ -15,7 +15,7 @@ import { shrink } from "./shrink.ts";
 
 const run = (script: Script) => runScript(script, immediateMacrotask, new StrayFailures());
 
-test("I51: the same seed twice is the same trace, another seed another one", async () => {
+test("runScript produces the same trace for the same seed, and a different trace for another seed (I51)", async () => {
   const first = await run(scriptOf(2, "mixed"));
   const again = await run(scriptOf(2, "mixed"));
   const other = await run(scriptOf(1, "mixed"));
@@ -25,62 +25,70 @@ test("I51: the same seed twice is the same trace, another seed another one", asy
   assert.notEqual(other.traceHash, first.traceHash);
 });
 
-deepTest("a decision that is taken out leaves the others before it as they were", async () => {
-  const whole = await run(scriptOf(1, "mixed"));
-  const decisions = [...whole.decisions.keys()];
+deepTest("runScript leaves earlier decisions unchanged when a decision is skipped", async () => {
+  const complete = await run(scriptOf(1, "mixed"));
+  const decisions = [...complete.decisions.keys()];
   const skipped = decisions[decisions.length >> 1]!;
   const without = await run({ ...scriptOf(1, "mixed"), skipped: [skipped] });
   assert.ok(!without.decisions.has(skipped));
   const upTo = decisions.indexOf(skipped);
-  assert.deepEqual([...without.decisions].slice(0, upTo), [...whole.decisions].slice(0, upTo));
+  assert.deepEqual([...without.decisions].slice(0, upTo), [...complete.decisions].slice(0, upTo));
 });
 
-deepTest("mutant: a disk whose syncs do nothing is found, and the script shrinks to one that still fails", async () => {
-  const { sync } = Volume.prototype;
-  Volume.prototype.sync = function (): void {};
-  try {
-    let found = null;
-    for (let seed = 1; seed <= 30 && found === null; seed++) {
-      const outcome = await run(scriptOf(seed, "power"));
-      if (outcome.violation !== null) found = { script: scriptOf(seed, "power"), outcome };
+deepTest(
+  "simulation detects a mutant disk that ignores syncs, and shrinks the script to one that still fails",
+  async () => {
+    const { sync } = Volume.prototype;
+    Volume.prototype.sync = function (): void {};
+    try {
+      let found = null;
+      for (let seed = 1; seed <= 30 && found === null; seed++) {
+        const outcome = await run(scriptOf(seed, "power"));
+        if (outcome.violation !== null) found = { script: scriptOf(seed, "power"), outcome };
+      }
+      assert.ok(found !== null, "30 seeds did not detect a disk that ignores syncs");
+      const small = await shrink(found.script, found.outcome, run, 40);
+      assert.ok(small.outcome.violation !== null);
+      assert.ok(small.outcome.events < found.outcome.events);
+      assert.deepEqual(parseScript(JSON.stringify(small.script)), small.script);
+    } finally {
+      Volume.prototype.sync = sync;
     }
-    assert.ok(found !== null, "30 seeds saw nothing wrong with a disk that keeps nothing");
-    const small = await shrink(found.script, found.outcome, run, 40);
-    assert.ok(small.outcome.violation !== null);
-    assert.ok(small.outcome.events < found.outcome.events);
-    assert.deepEqual(parseScript(JSON.stringify(small.script)), small.script);
-  } finally {
-    Volume.prototype.sync = sync;
-  }
-});
+  },
+);
 
-deepTest("mutant: a broker that takes every retry for a new batch is found", async () => {
+deepTest("simulation detects a mutant broker that appends every retry as a new batch", async () => {
   const { check } = ProducerStates.prototype;
   ProducerStates.prototype.check = () => ({ kind: "append" });
   try {
     let found: Error | null = null;
     for (let seed = 2; seed <= 10 && found === null; seed++) found = (await run(scriptOf(seed, "power"))).violation;
-    assert.match(String(found), /I21/, "no seed saw anything twice");
+    assert.match(String(found), /I21/, "no seed detected a duplicate");
   } finally {
     ProducerStates.prototype.check = check;
   }
 });
 
-deepTest("mutant: a scrub that does not look is found, and so is one that calls sound data damaged", async () => {
+deepTest("simulation detects mutant scrubbers that miss corruption or report intact data as corrupt", async () => {
   const { units } = LogScrubber.prototype;
-  const lie = (path: string): CorruptRange => ({ path, position: 0, detail: "a lie", isRepaired: false });
-  const mutants: readonly [RegExp, (damage: CorruptRange) => readonly CorruptRange[]][] = [
-    [/I44: the scrub has read everything and did not tell/, () => []],
-    [/I42: nothing was damaged, and the scrub tells of it/, (damage) => [damage]],
+  const falseReport = (path: string): CorruptRange => ({
+    path,
+    position: 0,
+    detail: "false report",
+    isRepaired: false,
+  });
+  const mutants: readonly [RegExp, (corruption: CorruptRange) => readonly CorruptRange[]][] = [
+    [/I44: the scrubber completed a pass without reporting/, () => []],
+    [/I42: the scrubber reported corruption that was not injected/, (corruption) => [corruption]],
   ];
   try {
     for (const [expected, found] of mutants) {
       LogScrubber.prototype.units = function (this: LogScrubber) {
         return units.call(this).map((unit) => ({
           ...unit,
-          scrub: async (pace) => {
-            await pace.acquire(unit.sizeBytes);
-            return found(lie(unit.path));
+          scrub: async (throttle) => {
+            await throttle.acquire(unit.sizeBytes);
+            return found(falseReport(unit.path));
           },
         }));
       };
@@ -95,7 +103,7 @@ deepTest("mutant: a scrub that does not look is found, and so is one that calls 
   }
 });
 
-test("Scheduler runs events by time, and of one time in the order of asking", async () => {
+test("Scheduler runs events in time order, and simultaneous events in scheduling order", async () => {
   const scheduler = new Scheduler();
   const order: string[] = [];
   const random = new SimulatedRandom(9);
@@ -114,7 +122,7 @@ test("Scheduler runs events by time, and of one time in the order of asking", as
   assert.equal(scheduler.nowUs, 19);
 });
 
-test("SimulatedRandom gives the same numbers everywhere, and its streams do not disturb each other", () => {
+test("SimulatedRandom is reproducible across platforms, and its streams are independent", () => {
   const random = new SimulatedRandom(1);
   const before = random.stream("disk").uint32();
   random.uint32();
@@ -124,5 +132,5 @@ test("SimulatedRandom gives the same numbers everywhere, and its streams do not 
   assert.deepEqual([drawn.uint32(), drawn.uint32(), drawn.uint32()], GOLDEN);
 });
 
-/** Drawn once; a change of them changes every seed there is. */
+/** The expected output for seed 42. If these values change, every seed produces a different run. */
 const GOLDEN = [660444221, 3652823732, 77678286];

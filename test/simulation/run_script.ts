@@ -1,4 +1,4 @@
-/** One run from its script to its outcome: the driver's loop, one event a macrotask. */
+/** Executes one script and returns its outcome. The driver loop runs one event per macrotask. */
 import type { Macrotask } from "../../adapters/simulation/scheduler.ts";
 import type { TracedEvent } from "../../adapters/simulation/trace.ts";
 import type { Probes } from "./probes.ts";
@@ -12,21 +12,24 @@ export interface RunOutcome {
   readonly virtualMs: number;
   readonly traceHash: string;
   readonly probes: Probes<string>;
-  /** The faults that this run could have. */
+  /** The faults that were enabled in this run. */
   readonly faults: readonly string[];
   readonly decisions: ReadonlyMap<string, string>;
   readonly lastEvents: readonly TracedEvent[];
 }
 
-/** A run that goes on for so many events does not end by itself. */
+/** A run that exceeds this many events is considered non-terminating. */
 const EVENTS_MAX = 5_000_000;
 const SHOWN_EVENTS = 40;
 
-/** What went wrong outside of any promise that the world waits for; the process's own hook reports it here. */
+/**
+ * Receives errors from promises that the world does not await. The process's `unhandledRejection` handler reports them
+ * here.
+ */
 export class StrayFailures {
   current: SimulatedRun | null = null;
 
-  note(thrown: unknown): void {
+  report(thrown: unknown): void {
     this.current?.fail(thrown);
   }
 }
@@ -34,20 +37,20 @@ export class StrayFailures {
 export async function runScript(script: Script, macrotask: Macrotask, stray: StrayFailures): Promise<RunOutcome> {
   const world = new (worldOf(script.scenario).Run)(script);
   stray.current = world;
-  void world.guard(() => world.play());
+  void world.guard(() => world.run());
   const { scheduler } = world;
   const { trace } = scheduler;
   await macrotask();
   while (!world.isDone && world.violation === null) {
     if (script.eventsMax > 0 && trace.count >= script.eventsMax) world.isEnding = true;
     try {
-      if (!scheduler.step()) world.violate("I52", "nothing happens any more, and the run is not over");
+      if (!scheduler.step()) world.violate("I52", "deadlock: no events are pending, but the run is not finished");
       await macrotask();
-      world.look();
+      world.checkInvariants();
     } catch (thrown) {
       world.fail(thrown);
     }
-    if (trace.count > EVENTS_MAX) world.violate("I52", `${EVENTS_MAX} events, and no end`);
+    if (trace.count > EVENTS_MAX) world.violate("I52", `the run did not finish within ${EVENTS_MAX} events`);
   }
   stray.current = null;
   world.end();

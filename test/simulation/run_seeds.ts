@@ -1,4 +1,4 @@
-/** Runs many seeds, in this process or shared among several. Their results come in the order of the seeds either way. */
+/** Runs many seeds, either in this process or in worker processes. Results are always returned in seed order. */
 import { spawn } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
@@ -7,17 +7,17 @@ import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
 import { type RunOutcome, runScript, StrayFailures } from "./run_script.ts";
 import type { Script } from "./script.ts";
 
-/** What is kept of a run; JSON carries it from one process to another. */
+/** The summary of a run, sent between processes as JSON. */
 export interface SeedResult extends Pick<RunOutcome, "events" | "virtualMs" | "traceHash"> {
   readonly script: Script;
-  /** Its first line. */
+  /** The first line of the violation message. */
   readonly violation: string | null;
   readonly probes: readonly (readonly [string, number])[];
-  readonly processorMs: number;
+  readonly cpuMs: number;
 }
 
 const stray = new StrayFailures();
-process.on("unhandledRejection", (thrown) => stray.note(thrown));
+process.on("unhandledRejection", (thrown) => stray.report(thrown));
 
 export function run(script: Script): Promise<RunOutcome> {
   return runScript(script, immediateMacrotask, stray);
@@ -28,12 +28,17 @@ async function resultOf(script: Script): Promise<SeedResult> {
   const { events, virtualMs, traceHash, violation, probes } = await run(script);
   const { user, system } = process.cpuUsage(before);
   return {
-    ...{ script, events, virtualMs, traceHash, probes: [...probes.fired], processorMs: (user + system) / 1_000 },
+    script,
+    events,
+    virtualMs,
+    traceHash,
+    probes: [...probes.fired],
+    cpuMs: (user + system) / 1_000,
     violation: violation?.message.split("\n")[0] ?? null,
   };
 }
 
-/** With more than one job, each is a process that takes the next script when it has done one. */
+/** With more than one job, each job is a worker process that takes the next script when it finishes one. */
 export async function* runSeeds(scripts: readonly Script[], jobs: number): AsyncGenerator<SeedResult> {
   if (jobs <= 1) {
     for (const script of scripts) yield await resultOf(script);
@@ -59,7 +64,7 @@ export async function* runSeeds(scripts: readonly Script[], jobs: number): Async
   try {
     for (const [at, { promise }] of results.entries()) {
       const result = await promise;
-      if (result === null) throw new Error(`The process that ran seed ${scripts[at]!.seed} has ended`);
+      if (result === null) throw new Error(`The worker process for seed ${scripts[at]!.seed} exited unexpectedly`);
       yield result;
     }
   } finally {

@@ -1,16 +1,16 @@
 /**
- * What makes one run: a seed, and what was taken out of it to make it smaller. Every decision has a name and draws from
- * a stream of that name, so that taking one out leaves the others as they were.
+ * The input of one run: a seed, plus the parts that shrinking has removed. Every decision has a name and draws from a
+ * random stream of that name, so removing one decision does not affect the others.
  */
 
 export interface Script {
   readonly seed: number;
   readonly scenario: string;
-  /** Faults that never happen. */
+  /** Faults that are disabled. */
   readonly faultsOff: readonly string[];
-  /** Decisions that do nothing: `nemesis 3`, `client 0 17`. */
+  /** Decisions that are skipped, such as `nemesis 3` or `client 0 17`. */
   readonly skipped: readonly string[];
-  /** Faults and clients stop after so many events; 0: when the seed says. */
+  /** Faults and clients stop after this many events. With 0, the seed determines the duration. */
   readonly eventsMax: number;
 }
 
@@ -18,16 +18,17 @@ export function scriptOf(seed: number, scenario: string): Script {
   return { seed, scenario, faultsOff: [], skipped: [], eventsMax: 0 };
 }
 
-/** The script of a file that a shrunk run has written. Fails with a plain `Error` that says what is wrong. */
+/** Parses a script file written after shrinking. Throws a plain `Error` if the file is invalid. */
 export function parseScript(text: string): Script {
   const value: unknown = JSON.parse(text);
   const { seed, scenario, faultsOff, skipped, eventsMax } = Object(value) as Record<string, unknown>;
-  const isTexts = (list: unknown): list is string[] =>
+  const isStringArray = (list: unknown): list is string[] =>
     Array.isArray(list) && list.every((item) => typeof item === "string");
   if (
-    !Number.isSafeInteger(seed) || typeof scenario !== "string" || !isTexts(faultsOff) || !isTexts(skipped) ||
+    !Number.isSafeInteger(seed) || typeof scenario !== "string" || !isStringArray(faultsOff) ||
+    !isStringArray(skipped) ||
     !Number.isSafeInteger(eventsMax)
-  ) throw new Error("This is no script of the simulation");
+  ) throw new Error("Invalid simulation script: expected seed, scenario, faultsOff, skipped and eventsMax");
   return {
     seed: seed as number,
     scenario,

@@ -1,4 +1,7 @@
-/** One run of a simulated world: virtual time, what a seed decides, what was decided, and the first thing that went wrong. */
+/**
+ * The base class of a simulation run. It holds the virtual clock, the seeded RNG, the decisions made so far and the
+ * first violation.
+ */
 import { SimulatedNetworks } from "../../adapters/simulation/network.ts";
 import type { NetworkTiming } from "../../adapters/simulation/network.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
@@ -7,7 +10,7 @@ import { Violation } from "./observation.ts";
 import type { Probes } from "./probes.ts";
 import type { Script } from "./script.ts";
 
-/** Virtual time that clients and faults have to come to their end once they are asked to. */
+/** Virtual time allowed for clients and faults to finish after they are told to stop. */
 const ENDING_MS_MAX = 120_000;
 
 export abstract class SimulatedRun {
@@ -16,12 +19,12 @@ export abstract class SimulatedRun {
   readonly scheduler = new Scheduler();
   readonly networks: SimulatedNetworks;
   abstract readonly probes: Probes<string>;
-  /** The faults that this run may have. */
+  /** The faults that are enabled in this run. */
   abstract readonly faults: readonly string[];
   violation: Error | null = null;
-  /** What was decided, by the decision's name, and when. */
+  /** The time and description of each decision, by decision name. */
   readonly decisions = new Map<string, string>();
-  /** Clients and faults come to their end. */
+  /** Set when clients and faults should stop. */
   isEnding = false;
   isDone = false;
   #actors = 0;
@@ -32,16 +35,16 @@ export abstract class SimulatedRun {
     this.networks = new SimulatedNetworks(this.scheduler, random.stream("network"), networkTiming);
   }
 
-  /** Everything that happens, from the first start to the last word. */
-  abstract play(): Promise<void>;
+  /** Runs the whole scenario, from the first startup to the final checks. */
+  abstract run(): Promise<void>;
 
-  /** Looks at the whole world from outside, after every event. */
-  abstract look(): void;
+  /** Checks global invariants. Called after every event. */
+  abstract checkInvariants(): void;
 
-  /** The world ends: its processes are dead. */
+  /** Halts all simulated processes. */
   abstract end(): void;
 
-  /** Virtual time since the run began. */
+  /** Virtual time since the start of the run. */
   get nowMs(): number {
     return this.scheduler.nowUs / 1_000;
   }
@@ -50,14 +53,14 @@ export abstract class SimulatedRun {
     return this.faults.includes(name) && !this.script.faultsOff.includes(name);
   }
 
-  /** Whether a decision is carried out; those that are can be taken out of the script one by one. */
-  decides(decision: string, what: string): boolean {
+  /** Records a decision and returns whether to carry it out. Shrinking can skip recorded decisions individually. */
+  decides(decision: string, description: string): boolean {
     if (this.script.skipped.includes(decision)) return false;
-    this.decisions.set(decision, `${Math.floor(this.nowMs)} ms: ${what}`);
+    this.decisions.set(decision, `${Math.floor(this.nowMs)} ms: ${description}`);
     return true;
   }
 
-  /** In virtual time. */
+  /** Sleeps in virtual time. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.scheduler.after(Math.ceil(delayMs * 1_000), "sleep", resolve));
   }
@@ -66,13 +69,13 @@ export abstract class SimulatedRun {
     this.fail(new Violation(invariant, detail));
   }
 
-  /** The first fault counts; the run ends with it. */
+  /** Ends the run with an error. Only the first error is kept. */
   fail(thrown: unknown): void {
     this.violation ??= thrown instanceof Error ? thrown : new Error(String(thrown));
   }
 
-  /** Lets an actor run beside all others. It should come to its end when `isEnding` is set. */
-  begin(actor: () => Promise<void>): void {
+  /** Starts an actor concurrently with the others. The actor must return once `isEnding` is set. */
+  spawn(actor: () => Promise<void>): void {
     this.#actors += 1;
     void this.guard(async () => {
       await actor();
@@ -80,20 +83,20 @@ export abstract class SimulatedRun {
     });
   }
 
-  /** Gives the actors so much time, then ends the faults with `heal`, and resolves when all have come to their end. */
+  /** Lets the actors run for `durationMs`, then stops the faults with `heal` and waits for all actors to finish. */
   async endActorsAfter(durationMs: number, heal: () => void): Promise<void> {
     for (let passedMs = 0; passedMs < durationMs && !this.isEnding; passedMs += 100) await this.sleep(100);
     this.isEnding = true;
     heal();
     for (let passedMs = 0; this.#actors > 0; passedMs += 100) {
       if (passedMs > ENDING_MS_MAX) {
-        throw new Violation("I52", `${this.#actors} of the world's actors do not come to their end`);
+        throw new Violation("I52", `${this.#actors} actors did not finish`);
       }
       await this.sleep(100);
     }
   }
 
-  /** Runs an actor of the world; a fault in it is a fault of the run. */
+  /** Runs `work`, and fails the run if it throws. */
   async guard(work: () => Promise<void>): Promise<void> {
     try {
       await work();

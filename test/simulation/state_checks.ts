@@ -1,17 +1,20 @@
-/** I24, I26, I46, I47, after every event: what the broker says of itself, looked at from inside. */
-import { checkBytesHeld } from "./checkers/memory_limits.ts";
+/**
+ * Checks the broker's internal state after every event: watermarks (I24, I26), durability (I18) and memory limits
+ * (I47).
+ */
+import { checkMemoryLimits } from "./checkers/memory_limits.ts";
 import type { World } from "./world.ts";
 
 export function checkState(world: World): void {
   const { running } = world.node;
   if (running === null) return;
   world.probes.sometimes("compaction removed records", running.broker.counters.compactionRemovedRecords > 0);
-  world.probes.sometimes("an index of keys was built anew", running.broker.counters.keyIndexRebuilds > 0);
+  world.probes.sometimes("a key index was rebuilt", running.broker.counters.keyIndexRebuilds > 0);
   for (const connection of running.listener.connections) {
-    const { requestsInFlight: requestsInFlight } = connection;
-    checkBytesHeld(connection, world.configuration);
+    const { requestsInFlight } = connection;
+    checkMemoryLimits(connection, world.configuration);
     world.probes.sometimes(
-      "a connection was not read until its requests were answered",
+      "a connection reached its in-flight request limit",
       requestsInFlight > 1 && requestsInFlight === world.configuration.connectionRequestsInFlightMax,
     );
   }
@@ -25,20 +28,20 @@ export function checkState(world: World): void {
       if (!(start <= highWatermark && highWatermark <= end)) {
         world.violate("I24", `${partition.name}: log start ${start}, high watermark ${highWatermark}, end ${end}`);
       }
-      if (highWatermark < partition.strictEnd && !partition.isDamaged) {
+      if (highWatermark < partition.durableEnd && !partition.isCorrupt) {
         world.violate(
           "I18",
-          `${partition.name}: the high watermark is ${highWatermark}, and everything below ${partition.strictEnd} was to last`,
+          `${partition.name}: the high watermark is ${highWatermark}, but offsets below ${partition.durableEnd} were durable`,
         );
       }
-      if (start > partition.logStart && start > partition.trimAskedMax && !partition.topic.isRetained) {
+      if (start > partition.logStart && start > partition.trimRequestedMax && !partition.topic.hasRetention) {
         world.violate(
           "I26",
-          `${partition.name}: the log starts at ${start}, and nobody trimmed beyond ${partition.trimAskedMax}`,
+          `${partition.name}: the log starts at ${start}, but the highest requested trim is ${partition.trimRequestedMax}`,
         );
       }
-      if (partition.topic.isRetained && start > Math.max(partition.trimAskedMax, partition.logStart)) {
-        world.probes.sometimes("retention moved the log start");
+      if (partition.topic.hasRetention && start > Math.max(partition.trimRequestedMax, partition.logStart)) {
+        world.probes.sometimes("retention advanced the log start offset");
       }
     }
   }

@@ -1,6 +1,6 @@
 /**
- * The configuration that a seed draws first: what is small, what is slow, who takes part and which
- * faults there are. Leaving features out finds more than having all of them in every run.
+ * The swarm configuration, drawn from the seed before anything else: sizes, latencies, actors and enabled faults.
+ * Omitting random features finds more bugs than enabling all of them in every run.
  */
 import type { NetworkTiming } from "../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
@@ -30,7 +30,7 @@ export const FAULT_NAMES = [
 export type FaultName = typeof FAULT_NAMES[number];
 
 export interface SwarmConfiguration {
-  /** Virtual time of clients and faults, before everything heals. */
+  /** Virtual time during which clients and faults are active, before all faults are healed. */
   readonly durationMs: number;
   readonly clients: number;
   readonly topicSlots: number;
@@ -38,7 +38,7 @@ export interface SwarmConfiguration {
   readonly thinkMs: number;
   readonly recordBytesMean: number;
   readonly recordsPerBatchMean: number;
-  /** Produce requests that one client has under way. */
+  /** The maximum number of in-flight produce requests per client. */
   readonly pipelineMax: number;
   readonly segmentBytes: number;
   readonly indexIntervalBytes: number;
@@ -48,24 +48,24 @@ export interface SwarmConfiguration {
   readonly retentionCheckMs: number;
   readonly usesCompaction: boolean;
   readonly compactionCheckMs: number;
-  /** Of the scrub; its pass begins again as soon as it has ended. */
+  /** The scrubber's read rate. It starts a new pass as soon as one completes. */
   readonly scrubBytesPerSecond: number;
-  /** How the topics are stored that clients make; `both`: each as it comes. */
+  /** The storage engine of the topics that clients create. With `both`, it is chosen at random per topic. */
   readonly engines: StorageEngine | "both";
   readonly treeMemtableBytes: number;
   readonly pieceBytesMax: number;
-  /** How much of one connection the broker takes before it stops reading. */
+  /** The per-connection limits at which the broker stops reading. */
   readonly connectionRequestsInFlightMax: number;
   readonly connectionBytesMax: number;
   readonly diskTiming: DiskTiming;
   readonly networkTiming: NetworkTiming;
   readonly faults: readonly FaultName[];
   readonly faultEveryMs: number;
-  /** Members of a consumer group; none: there is no group. */
+  /** The number of consumer group members. With 0, there is no group. */
   readonly groupMembers: number;
-  /** Functions that take records by lease. */
+  /** The number of workers that acquire records by lease. */
   readonly leaseWorkers: number;
-  /** Weights of what a client does next. */
+  /** The relative probability of each client action. */
   readonly weights: Readonly<Record<ClientAction, number>>;
 }
 
@@ -77,13 +77,13 @@ export type ClientAction =
   | "if-match"
   | "sequenced"
   | "keyed"
-  /** By key, where the topic is compacted; else a read. */
+  /** A key lookup if the topic is compacted, otherwise a read. */
   | "lookup"
   | "create"
   | "delete"
   | "alter";
 
-/** What a named scenario fixes. `mixed` fixes nothing. */
+/** The settings that each named scenario overrides. `mixed` overrides none. */
 export const SCENARIOS: Readonly<Record<string, Partial<SwarmConfiguration>>> = {
   mixed: {},
   calm: { faults: [] },

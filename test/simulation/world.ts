@@ -1,8 +1,8 @@
-/** The world of one broker: its disk, its clients, what they know, and the checkers that look on. */
+/** The single-broker world: the broker's disk, the clients, their model and the checkers. */
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import { BrokerNode } from "./broker_node.ts";
-import { acknowledgedKept } from "./checkers/no_acked_loss.ts";
+import { noAckedLoss } from "./checkers/no_acked_loss.ts";
 import { consecutiveReads } from "./checkers/consecutive_reads.ts";
 import { newestOfKey } from "./checkers/newest_of_key.ts";
 import { newestPerKey } from "./checkers/newest_per_key.ts";
@@ -10,12 +10,12 @@ import { noPhantom } from "./checkers/no_phantom.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
 import { sendOrder } from "./checkers/send_order.ts";
 import { watermarks } from "./checkers/watermarks.ts";
-import type { Insistent } from "./idempotent_actions.ts";
+import type { RetryingSender } from "./idempotent_actions.ts";
 import { GroupModel } from "./group_model.ts";
 import { LeaseModel } from "./lease_model.ts";
 import { Model } from "./model.ts";
 import type { Checker, Observation } from "./observation.ts";
-import { playBroker } from "./run_broker.ts";
+import { runBroker } from "./run_broker.ts";
 import { PROBES, Probes } from "./probes.ts";
 import { ScrubWatch } from "./scrub_watch.ts";
 import type { Script } from "./script.ts";
@@ -32,7 +32,7 @@ const CHECKERS: readonly Checker[] = [
   oneRecordPerOffset,
   sendOrder,
   watermarks,
-  acknowledgedKept,
+  noAckedLoss,
 ];
 
 export class World extends SimulatedRun {
@@ -43,10 +43,10 @@ export class World extends SimulatedRun {
   readonly leases = new LeaseModel();
   readonly node: BrokerNode;
   readonly scrub: ScrubWatch = new ScrubWatch(this);
-  /** Where the disk's content is; a power loss puts another in its place. */
+  /** The contents of the disk. A power loss replaces this volume. */
   volume = new Volume();
-  /** Those that send until they are answered. */
-  readonly insistent: Insistent[] = [];
+  /** Senders that retry until acknowledged. */
+  readonly retryingSenders: RetryingSender[] = [];
   readonly producerIds = new Set<bigint>();
 
   constructor(script: Script) {
@@ -62,11 +62,11 @@ export class World extends SimulatedRun {
     return this.configuration.faults;
   }
 
-  play(): Promise<void> {
-    return playBroker(this);
+  run(): Promise<void> {
+    return runBroker(this);
   }
 
-  look(): void {
+  checkInvariants(): void {
     checkState(this);
   }
 
@@ -74,7 +74,7 @@ export class World extends SimulatedRun {
     this.node.process?.halt(0);
   }
 
-  /** What `look` throws is a fault of the run. */
+  /** Runs `assertion`, and fails the run if it throws. */
   check(look: (world: World) => void): void {
     try {
       look(this);

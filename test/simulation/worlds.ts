@@ -1,5 +1,5 @@
-/** The simulated worlds, and which one plays a scenario. */
-import { BUCKET_PROBES, BucketWorld } from "./tiered_storage/tiered_storage_world.ts";
+/** The simulated worlds and their scenarios. */
+import { TIERED_STORAGE_PROBES, TieredStorageWorld } from "./tiered_storage/tiered_storage_world.ts";
 import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
 import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
 import { ClusterWorld } from "./cluster/cluster_world.ts";
@@ -14,26 +14,33 @@ import { World } from "./world.ts";
 interface WorldKind {
   readonly about: string;
   readonly Run: new (script: Script) => SimulatedRun;
-  /** The first one leaves nothing out: all probes must fire in a batch of it. */
+  /** The first scenario overrides nothing, so every probe must fire in a batch of its runs. */
   readonly scenarios: readonly string[];
   readonly probes: readonly string[];
 }
 
 export const WORLDS: readonly WorldKind[] = [
-  { about: "one whole broker", Run: World, scenarios: Object.keys(SCENARIOS), probes: PROBES },
+  { about: "a single broker", Run: World, scenarios: Object.keys(SCENARIOS), probes: PROBES },
   {
     about: "the replicas of one partition",
     Run: ReplicasWorld,
     scenarios: Object.keys(REPLICAS_SCENARIOS),
     probes: REPLICAS_PROBES,
   },
-  { about: "a whole cluster", Run: ClusterWorld, scenarios: Object.keys(CLUSTER_SCENARIOS), probes: CLUSTER_PROBES },
-  { about: "a cluster with a bucket", Run: BucketWorld, scenarios: ["bucket"], probes: BUCKET_PROBES },
+  { about: "a full cluster", Run: ClusterWorld, scenarios: Object.keys(CLUSTER_SCENARIOS), probes: CLUSTER_PROBES },
+  {
+    about: "a cluster with tiered storage",
+    Run: TieredStorageWorld,
+    scenarios: ["bucket"],
+    probes: TIERED_STORAGE_PROBES,
+  },
 ];
 
-/** Fails with a plain `Error` that names the scenarios. */
+/** Returns the world that runs a scenario. Throws a plain `Error` that lists the valid scenarios if it is unknown. */
 export function worldOf(scenario: string): WorldKind {
   const world = WORLDS.find(({ scenarios }) => scenarios.includes(scenario));
   if (world !== undefined) return world;
-  throw new Error(`--scenario is one of ${WORLDS.flatMap(({ scenarios }) => scenarios).join(", ")}, not ${scenario}`);
+  throw new Error(
+    `--scenario must be one of ${WORLDS.flatMap(({ scenarios }) => scenarios).join(", ")}, got ${scenario}`,
+  );
 }

@@ -1,21 +1,22 @@
 /**
- * Faults of nodes in a cluster of processes, while clients produce and consume. Each strikes the leader of some
- * partition. The cluster must go on as long as it has a majority, and the clients' history must have no anomaly.
+ * Injects node faults into a cluster of real processes while clients produce and consume. Each fault targets the leader
+ * of a random partition. The cluster must stay available while it has a quorum, and the client history must contain no
+ * anomalies.
  */
 import { join } from "node:path";
 import { BUN, ROOT } from "../../../tools/paths.mjs";
 import { SeededRandom } from "../../seeded_random.ts";
-import { CannotRun, type Fault, type FaultFigures, type FaultRun } from "../fault.ts";
+import { CannotRun, type Fault, type FaultRun, type FaultStats } from "../fault.ts";
 import {
   ADD_AND_REMOVE,
-  CUTS,
   delayOf,
+  EXPAND,
   FLIPPED_BIT,
   FREEZE,
   FULL_DISK,
-  GROWTH,
   KILL,
   killOf,
+  NETWORK_PARTITIONS,
   type NodeFault,
   POWER_LOSS,
   REPLACE,
@@ -23,10 +24,10 @@ import {
   STOP,
 } from "./node_faults.ts";
 import type { ProducerCommand } from "./producer_program.ts";
-import { openStage, PARTITIONS, type Stage, type StageOptions } from "./testbed.ts";
+import { openTestbed, PARTITIONS, type Testbed, type TestbedOptions } from "./testbed.ts";
 
-/** Answers from each partition before, during and after a fault. */
-const ANSWERS = 20;
+/** Acknowledgements to wait for from each partition before, during and after a fault. */
+const ACKS = 20;
 
 const KAFKAJS: ProducerCommand = {
   name: "kafkajs",
@@ -34,53 +35,56 @@ const KAFKAJS: ProducerCommand = {
   args: [join(ROOT, "test/interop/programs/kafkajs_producer.mjs")],
 };
 
-export interface ClusterFaultOptions extends StageOptions {
-  /** In turn. */
+export interface ClusterFaultOptions extends TestbedOptions {
+  /** Injected in round-robin order. */
   readonly faults: readonly NodeFault[];
-  /** A fresh cluster after so many: a consumer reads from the beginning at the end. Default: 25. */
+  /**
+   * Cycles after which a fresh cluster is started, because the final check reads the topic from the beginning. Default:
+   * 25.
+   */
   readonly cyclesPerCluster?: number;
-  /** Other people's producers beside ours. */
+  /** Third-party producers to run alongside the built-in ones. */
   readonly programs?: readonly ProducerCommand[];
 }
 
 export const clusterFaults: readonly Fault[] = [
-  clusterFault("cluster", "a leader is killed, stopped or frozen in turn, in a cluster of Bun and Deno", {
+  clusterFault("cluster", "kill, stop and freeze a leader in rotation, in a mixed Bun and Deno cluster", {
     cycles: 60,
     faults: [KILL, STOP, FREEZE],
     isMixed: true,
   }),
-  clusterFault("cluster-kill", "kill -9 of a leader, and how long its partition gives no answer", {
+  clusterFault("cluster-kill", "kill -9 a leader and measure how long its partition is unavailable", {
     cycles: 50,
     faults: [KILL],
   }),
-  clusterFault("cluster-stop", "the same with SIGTERM", { cycles: 50, faults: [STOP] }),
-  clusterFault("cluster-freeze", "the same with SIGSTOP, and SIGCONT after others have taken over", {
+  clusterFault("cluster-stop", "like cluster-kill, with SIGTERM", { cycles: 50, faults: [STOP] }),
+  clusterFault("cluster-freeze", "like cluster-kill, with SIGSTOP, then SIGCONT after failover", {
     cycles: 50,
     faults: [FREEZE],
   }),
-  clusterFault("cluster-outage", "kill -9 of two of three nodes, or of all at once: no majority until they are back", {
+  clusterFault("cluster-outage", "kill -9 two or all of three nodes: quorum is lost until they restart", {
     cycles: 20,
     faults: [killOf(2), killOf(3)],
   }),
-  clusterFault("cluster-of-five", "kill -9 of two of five nodes, without which the others go on, and of three", {
+  clusterFault("cluster-of-five", "kill -9 two of five nodes (quorum is kept), then three (quorum is lost)", {
     cycles: 20,
     faults: [killOf(2), killOf(3)],
     nodes: 5,
   }),
-  clusterFault("cluster-cut", "a leader is cut off from the other nodes, in both directions and in each", {
+  clusterFault("cluster-cut", "partition a leader from the other nodes, both ways and one way", {
     cycles: 30,
-    faults: CUTS,
+    faults: NETWORK_PARTITIONS,
     network: "proxies",
   }),
-  clusterFault("cluster-machines", "the same by nft, and kill -9, with nodes in network namespaces, a secret and TLS", {
+  clusterFault("cluster-machines", "nft partitions and kill -9, in network namespaces with a secret and TLS", {
     cycles: 20,
-    faults: [...CUTS, KILL],
+    faults: [...NETWORK_PARTITIONS, KILL],
     network: "machines",
     isMixed: true,
   }),
   clusterFault(
     "cluster-delay",
-    "all that a leader says and hears is late, by less than an election timeout and by more",
+    "delay a leader's peer traffic by less and by more than the election timeout",
     {
       cycles: 12,
       faults: [50, 400, 1_500].map(delayOf),
@@ -89,7 +93,7 @@ export const clusterFaults: readonly Fault[] = [
   ),
   clusterFault(
     "cluster-power",
-    "all nodes lose their power twice, on ext4; then a leader is killed, stopped and frozen",
+    "cut power to all nodes twice, on ext4; then kill, stop and freeze a leader",
     {
       cycles: 20,
       faults: [POWER_LOSS, POWER_LOSS, KILL, STOP, FREEZE],
@@ -97,66 +101,70 @@ export const clusterFaults: readonly Fault[] = [
       hasDisks: true,
     },
   ),
-  clusterFault("cluster-enospc", "a leader's disk is full, and has room again; then a leader is killed", {
+  clusterFault("cluster-enospc", "fill a leader's disk and free the space again; then kill a leader", {
     cycles: 12,
     faults: [FULL_DISK, KILL],
     cyclesPerCluster: 6,
     hasDisks: true,
   }),
-  clusterFault("cluster-flips", "a bit flips in one replica: nobody gets it, and the replica is made again", {
+  clusterFault("cluster-flips", "flip a bit in one replica: no client receives it, and the replica is rebuilt", {
     cycles: 10,
     faults: [FLIPPED_BIT],
     cyclesPerCluster: 5,
   }),
-  clusterFault("cluster-members", "one broker becomes three; a node is added, one removed, one replaced, one killed", {
+  clusterFault("cluster-members", "expand one broker to three; then add, remove, replace and kill a node", {
     cycles: 12,
-    faults: [GROWTH, ADD_AND_REMOVE, REPLACE, KILL],
+    faults: [EXPAND, ADD_AND_REMOVE, REPLACE, KILL],
     cyclesPerCluster: 4,
     nodes: 1,
   }),
   clusterFault(
     "cluster-restart",
-    "each node is restarted in turn, the next when the last is ready: kafkajs hears of no error",
+    "rolling restart, waiting for each node to be ready: kafkajs reports no error",
     {
       cycles: 12,
       faults: [RESTART],
       programs: [KAFKAJS],
     },
   ),
-  clusterFault("cluster-upgrade", "the same from the commit before, or from SENTINEL_UPGRADE_FROM, to this tree", {
-    cycles: 3,
-    faults: [RESTART],
-    cyclesPerCluster: 3,
-    programs: [KAFKAJS],
-    isOld: true,
-  }),
+  clusterFault(
+    "cluster-upgrade",
+    "rolling upgrade from the previous commit, or SENTINEL_UPGRADE_FROM, to this checkout",
+    {
+      cycles: 3,
+      faults: [RESTART],
+      cyclesPerCluster: 3,
+      programs: [KAFKAJS],
+      startsOnOldVersion: true,
+    },
+  ),
 ];
 
 function clusterFault(name: string, summary: string, options: ClusterFaultOptions & Pick<Fault, "cycles">): Fault {
-  return { name, summary, cycles: options.cycles, run: (run) => strikeClusters(run, options) };
+  return { name, summary, cycles: options.cycles, run: (run) => runClusterFaults(run, options) };
 }
 
-/** A cycle is one fault. The figures say how long clients got no answer. */
-export async function strikeClusters(
+/** Injects one fault per cycle. The returned statistics say how long partitions were unavailable to clients. */
+export async function runClusterFaults(
   { kind, cycles, seed, onProgress }: FaultRun,
   options: ClusterFaultOptions,
-): Promise<FaultFigures> {
+): Promise<FaultStats> {
   const { faults, cyclesPerCluster = 25, programs = [] } = options;
   const random = new SeededRandom(seed);
   const gaps: Gap[] = [];
   let records = 0;
   for (let done = 0; done < cycles;) {
-    await using ending = new AsyncDisposableStack();
-    const stage = await openStage(options, kind, random, ending);
-    const { cluster, topic } = stage;
+    await using cleanup = new AsyncDisposableStack();
+    const testbed = await openTestbed(options, kind, random, cleanup);
+    const { cluster, topic } = testbed;
     try {
       for (const program of programs) topic.produceWith(program, cluster.addresses);
       topic.consume("early");
-      await topic.moreAnswers(ANSWERS);
-      for (let turn = 0; turn < cyclesPerCluster && done < cycles; turn += 1) {
-        const found = await strikeOnce(stage, faults[done % faults.length]!, turn);
+      await topic.waitForAcks(ACKS);
+      for (let cycle = 0; cycle < cyclesPerCluster && done < cycles; cycle += 1) {
+        const found = await injectOnce(testbed, faults[done % faults.length]!, cycle);
         gaps.push(...found);
-        onProgress(++done, `no answer for ${found.map(({ ms, what }) => `${ms} ms ${what}`).join(", ")}`);
+        onProgress(++done, `unavailable for ${found.map(({ ms, label }) => `${ms} ms ${label}`).join(", ")}`);
       }
       records += await topic.check();
     } catch (thrown) {
@@ -165,40 +173,43 @@ export async function strikeClusters(
       throw new Error(`${reason}\n${cluster.recentOutput()}`, { cause: thrown });
     }
   }
-  const figures = [...Map.groupBy(gaps, ({ what }) => what)].map(([what, some]) => {
-    some.sort((one, other) => one.ms - other.ms);
-    const at = (share: number): number => some[Math.ceil(share * some.length) - 1]!.ms;
-    return { [`ms p50 ${what}`]: at(0.5), [`ms p99 ${what}`]: at(0.99) };
+  const stats = [...Map.groupBy(gaps, ({ label }) => label)].map(([label, samples]) => {
+    samples.sort((one, other) => one.ms - other.ms);
+    const at = (share: number): number => samples[Math.ceil(share * samples.length) - 1]!.ms;
+    return { [`ms p50 ${label}`]: at(0.5), [`ms p99 ${label}`]: at(0.99) };
   });
-  return Object.assign({ faults: cycles, records }, ...figures);
+  return Object.assign({ faults: cycles, records }, ...stats);
 }
 
-/** The longest time without an answer: until others had taken over, or else until all was healed. */
+/**
+ * The longest time without an acknowledgement, measured until failover or, without a failover, until the fault was
+ * healed.
+ */
 interface Gap {
-  readonly what: string;
+  readonly label: string;
   readonly ms: number;
 }
 
-async function strikeOnce(stage: Stage, { name, run }: NodeFault, turn: number): Promise<readonly Gap[]> {
-  const { cluster, topic, random } = stage;
+async function injectOnce(testbed: Testbed, { name, run }: NodeFault, cycle: number): Promise<readonly Gap[]> {
+  const { cluster, topic, random } = testbed;
   const partition = random.below(PARTITIONS);
   const leader = topic.leaders.addressOf(partition)!;
-  const place = cluster.addresses.indexOf(leader);
+  const nodeIndex = cluster.addresses.indexOf(leader);
   const takeGaps = (): Gap[] => [
-    { what: `after ${name}`, ms: Math.round(topic.takeGapMs(partition)) },
+    { label: `after ${name}`, ms: Math.round(topic.takeGapMs(partition)) },
     ...topic.programs.map((program) => ({
-      what: `for ${program.name} after ${name}`,
+      label: `for ${program.name} after ${name}`,
       ms: Math.round(program.takeGapMs()),
     })),
   ];
   let gaps: Gap[] | undefined;
-  const othersGoOn = async (): Promise<void> => {
-    await topic.leaderMoved(partition, leader);
-    await topic.moreAnswers(ANSWERS);
+  const waitForFailover = async (): Promise<void> => {
+    await topic.waitForNewLeader(partition, leader);
+    await topic.waitForAcks(ACKS);
     gaps = takeGaps();
   };
   takeGaps();
-  await run({ ...stage, partition, node: cluster.nodes[place]!, place, turn, othersGoOn });
-  await topic.moreAnswers(ANSWERS);
+  await run({ ...testbed, partition, node: cluster.nodes[nodeIndex]!, nodeIndex, cycle, waitForFailover });
+  await topic.waitForAcks(ACKS);
   return gaps ?? takeGaps();
 }

@@ -8,7 +8,7 @@ function send(producer: string, values: string, outcome: number | "unknown"): Hi
   return { kind: "send", producer, partition, values: values.split(" "), outcome };
 }
 
-/** `poll("c", "0a 1b")`: `a` at offset 0 and `b` at 1. */
+/** Builds a poll event: `poll("c", "0a 1b")` returns `a` at offset 0 and `b` at offset 1. */
 function poll(consumer: string, text: string): HistoryEvent {
   const records = text.split(" ").map((record) => ({
     offset: Number.parseInt(record),
@@ -22,7 +22,7 @@ const seek = (consumer: string): HistoryEvent => ({ kind: "seek", consumer, part
 const found = (...history: HistoryEvent[]): string[] =>
   findAnomalies(history).map(({ kind, value, offsets }) => `${kind}: ${value} ${offsets}`);
 
-test("a history without an anomaly: control batches, unknown outcomes, and a consumer that begins anew", () => {
+test("findAnomalies accepts control batches, unknown outcomes and a consumer that seeks backwards", () => {
   assert.deepEqual(
     found(
       send("p", "a b", 0),
@@ -41,7 +41,7 @@ test("a history without an anomaly: control batches, unknown outcomes, and a con
   );
 });
 
-/** What each history has, and nothing else. */
+/** For each anomaly kind: histories, each with the exact list of anomalies expected in it. */
 const CASES: Readonly<Record<Anomaly["kind"], readonly (readonly [readonly string[], readonly HistoryEvent[]])[]>> = {
   "lost write": [
     [["lost write: b 1"], [send("p", "a b", 0), send("p", "c", 2), poll("c", "0a"), poll("d", "2c")]],
@@ -74,12 +74,12 @@ const CASES: Readonly<Record<Anomaly["kind"], readonly (readonly [readonly strin
 };
 
 for (const kind of Object.keys(ANOMALIES) as Anomaly["kind"][]) {
-  test(`finds: ${kind}`, () => {
+  test(`findAnomalies detects: ${kind}`, () => {
     for (const [expected, history] of CASES[kind]) assert.deepEqual(found(...history), expected);
   });
 }
 
-test("each partition is checked by itself", () => {
+test("findAnomalies checks each partition independently", () => {
   const here = [send("p", "a", 0), poll("c", "0a")];
   const there = here.map((event) => ({ ...event, partition: "t-1" }));
   assert.deepEqual(found(...here, ...there), []);

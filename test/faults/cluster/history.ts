@@ -1,21 +1,21 @@
 /**
- * What the clients of a log were told, and what is wrong with it. The anomalies are those of Jepsen's workload for Kafka
- * that need no transactions (https://github.com/jepsen-io/redpanda/blob/main/src/jepsen/redpanda/workload/queue.clj).
+ * The history of client operations on a log, and its checker. It detects the non-transactional anomalies of Jepsen's
+ * Kafka workload (https://github.com/jepsen-io/redpanda/blob/main/src/jepsen/redpanda/workload/queue.clj).
  */
 
-/** A batch that a producer sent. Values are texts, and each is sent once. */
+/** A batch that a producer sent. Every value is a unique string. */
 export interface Send {
   readonly kind: "send";
-  /** It has sent its batches in this order, and wants them in the log so. */
+  /** A producer's batches appear in the history in send order, and must appear in the log in the same order. */
   readonly producer: string;
-  /** `orders-0`. */
+  /** For example `orders-0`. */
   readonly partition: string;
   readonly values: readonly string[];
-  /** The offset of the first value when it was acknowledged. */
+  /** The offset of the first value, if the batch was acknowledged. */
   readonly outcome: number | "unknown";
 }
 
-/** What a consumer got next of a partition, in the order of its offsets. */
+/** Records that a consumer fetched from one partition, in offset order. */
 export interface Poll {
   readonly kind: "poll";
   readonly consumer: string;
@@ -23,7 +23,9 @@ export interface Poll {
   readonly records: readonly { readonly offset: number; readonly value: string }[];
 }
 
-/** A consumer's position was set, by a seek or a new assignment: what it polls next need not follow what it had. */
+/**
+ * A seek or a new assignment reset the consumer's position, so its next poll need not continue from the previous one.
+ */
 export interface Seek {
   readonly kind: "seek";
   readonly consumer: string;
@@ -33,15 +35,15 @@ export interface Seek {
 export type HistoryEvent = Send | Poll | Seek;
 
 export const ANOMALIES = {
-  "lost write": "was acknowledged, and consumers have read behind its offset without it",
-  "unseen": "was acknowledged, and no consumer has read as far",
-  "duplicate": "is at several offsets",
-  "inconsistent offset": "is where another value is, too",
-  "reordered": "stands before what its producer sent earlier",
-  "nonmonotonic send": "was acknowledged at a lower offset than what its producer sent earlier",
-  "poll skip": "was skipped by a consumer that has read before and behind it",
-  "nonmonotonic poll": "was read by a consumer that had read as far already",
-  "phantom": "was read, and nobody sent it",
+  "lost write": "was acknowledged, but consumers read past its offset without seeing it",
+  "unseen": "was acknowledged, but no consumer reached its offset",
+  "duplicate": "appears at several offsets",
+  "inconsistent offset": "shares its offset with another value",
+  "reordered": "precedes a value that its producer sent earlier",
+  "nonmonotonic send": "was acknowledged at a lower offset than a value that its producer sent earlier",
+  "poll skip": "was skipped by a consumer that read the records before and after it",
+  "nonmonotonic poll": "was returned to a consumer that had already passed its offset",
+  "phantom": "was read but never sent",
 } as const;
 
 export interface Anomaly {
@@ -51,7 +53,7 @@ export interface Anomaly {
   readonly offsets: readonly number[];
 }
 
-/** All anomalies of a history whose last polls have read each partition to its end. */
+/** Returns all anomalies in a history. The final polls must have read each partition to its end. */
 export function findAnomalies(history: readonly HistoryEvent[]): Anomaly[] {
   const partitions = new Map<string, HistoryEvent[]>();
   for (const event of history) {
@@ -70,7 +72,7 @@ class PartitionHistory {
   readonly #partition: string;
   readonly #sends: readonly Send[];
   readonly #reads: readonly (Poll | Seek)[];
-  /** What is known to be in the log, by polls and acknowledgements: values by offset, and offsets by value. */
+  /** The log contents known from polls and acknowledgements, indexed by offset and by value. */
   readonly #valuesAt = new Map<number, Set<string>>();
   readonly #offsetsOf = new Map<string, Set<number>>();
   readonly #polled = new Set<string>();
@@ -85,7 +87,7 @@ class PartitionHistory {
 
   check(): readonly Anomaly[] {
     this.#collect();
-    this.#checkPlaces();
+    this.#checkOffsets();
     this.#checkOutcomes();
     this.#checkSendOrder();
     this.#checkPolls();
@@ -93,28 +95,28 @@ class PartitionHistory {
   }
 
   #collect(): void {
-    const note = (offset: number, value: string): void => {
+    const track = (offset: number, value: string): void => {
       this.#valuesAt.set(offset, (this.#valuesAt.get(offset) ?? new Set()).add(value));
       this.#offsetsOf.set(value, (this.#offsetsOf.get(value) ?? new Set()).add(offset));
     };
     for (const { values, outcome } of this.#sends) {
-      if (typeof outcome === "number") values.forEach((value, at) => note(outcome + at, value));
+      if (typeof outcome === "number") values.forEach((value, at) => track(outcome + at, value));
     }
     for (const read of this.#reads) {
       for (const { offset, value } of read.kind === "poll" ? read.records : []) {
-        note(offset, value);
+        track(offset, value);
         this.#polled.add(value);
         this.#polledEnd = Math.max(this.#polledEnd, offset + 1);
       }
     }
   }
 
-  #checkPlaces(): void {
+  #checkOffsets(): void {
     for (const [value, offsets] of this.#offsetsOf) {
-      if (offsets.size > 1) this.#found("duplicate", value, offsets);
+      if (offsets.size > 1) this.#report("duplicate", value, offsets);
     }
     for (const [offset, values] of this.#valuesAt) {
-      if (values.size > 1) { for (const value of values) this.#found("inconsistent offset", value, [offset]); }
+      if (values.size > 1) { for (const value of values) this.#report("inconsistent offset", value, [offset]); }
     }
   }
 
@@ -124,54 +126,57 @@ class PartitionHistory {
       for (const [at, value] of values.entries()) {
         sent.add(value);
         if (typeof outcome !== "number" || this.#polled.has(value)) continue;
-        this.#found(outcome + at < this.#polledEnd ? "lost write" : "unseen", value);
+        this.#report(outcome + at < this.#polledEnd ? "lost write" : "unseen", value);
       }
     }
-    for (const value of this.#polled) if (!sent.has(value)) this.#found("phantom", value);
+    for (const value of this.#polled) if (!sent.has(value)) this.#report("phantom", value);
   }
 
-  /** A producer's values stand in the order in which it sent them, those without an answer too. */
+  /** A producer's values must appear in send order, including values that were never acknowledged. */
   #checkSendOrder(): void {
     const lastAcknowledged = new Map<string, number>();
     const lastFound = new Map<string, number>();
     for (const { producer, values, outcome } of this.#sends) {
       if (typeof outcome === "number") {
-        if (outcome <= (lastAcknowledged.get(producer) ?? -1)) this.#found("nonmonotonic send", values[0]!, [outcome]);
+        if (outcome <= (lastAcknowledged.get(producer) ?? -1)) this.#report("nonmonotonic send", values[0]!, [outcome]);
         lastAcknowledged.set(producer, outcome);
       }
       for (const value of values) {
         if (!this.#polled.has(value)) continue;
         const offset = Math.min(...this.#offsetsOf.get(value)!);
-        if (offset < (lastFound.get(producer) ?? -1)) this.#found("reordered", value);
+        if (offset < (lastFound.get(producer) ?? -1)) this.#report("reordered", value);
         lastFound.set(producer, offset);
       }
     }
   }
 
-  /** Each poll of a consumer begins behind the one before. Offsets may be left out: control batches have some. */
+  /**
+   * Each poll of a consumer must continue after its previous poll. Gaps are allowed, because control batches occupy
+   * offsets.
+   */
   #checkPolls(): void {
     const offsets = [...this.#valuesAt.keys()].sort((one, other) => one - other);
-    const places = new Map(offsets.map((offset, place) => [offset, place]));
-    const lastPlaces = new Map<string, number>();
+    const ranks = new Map(offsets.map((offset, rank) => [offset, rank]));
+    const lastRanks = new Map<string, number>();
     for (const read of this.#reads) {
       if (read.kind === "seek") {
-        lastPlaces.delete(read.consumer);
+        lastRanks.delete(read.consumer);
         continue;
       }
       for (const { offset, value } of read.records) {
-        const place = places.get(offset)!;
-        const last = lastPlaces.get(read.consumer);
-        lastPlaces.set(read.consumer, place);
+        const rank = ranks.get(offset)!;
+        const last = lastRanks.get(read.consumer);
+        lastRanks.set(read.consumer, rank);
         if (last === undefined) continue;
-        if (place <= last) this.#found("nonmonotonic poll", value, [offset]);
-        for (const skipped of offsets.slice(last + 1, place)) {
-          for (const missed of this.#valuesAt.get(skipped)!) this.#found("poll skip", missed, [skipped]);
+        if (rank <= last) this.#report("nonmonotonic poll", value, [offset]);
+        for (const skipped of offsets.slice(last + 1, rank)) {
+          for (const missed of this.#valuesAt.get(skipped)!) this.#report("poll skip", missed, [skipped]);
         }
       }
     }
   }
 
-  #found(kind: Anomaly["kind"], value: string, offsets: Iterable<number> = this.#offsetsOf.get(value) ?? []): void {
+  #report(kind: Anomaly["kind"], value: string, offsets: Iterable<number> = this.#offsetsOf.get(value) ?? []): void {
     this.#anomalies.push({ kind, partition: this.#partition, value, offsets: [...offsets] });
   }
 }

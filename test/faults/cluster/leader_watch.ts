@@ -1,4 +1,4 @@
-/** Where clients are told that the leaders of a topic are: every node is asked all the time, and the newest epoch counts. */
+/** Tracks the partition leaders of a topic by polling every node for metadata. The highest leader epoch wins. */
 import { setTimeout as pause } from "node:timers/promises";
 import { metadataApi } from "../../../src/protocols/kafka/wire/messages/metadata.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
@@ -13,8 +13,8 @@ interface Leader {
 }
 
 export class LeaderWatch {
-  /** Called when a partition has another leader. */
-  readonly onMoved = new Set<(partition: number) => void>();
+  /** Listeners called when the leader of a partition changes. */
+  readonly onLeaderChange = new Set<(partition: number) => void>();
   readonly #topic: string;
   readonly #password: string | undefined;
   readonly #leaders = new Map<number, Leader>();
@@ -27,7 +27,7 @@ export class LeaderWatch {
     for (const address of addresses) void this.watch(address);
   }
 
-  /** `host:port` of the last leader that a node knew of; null: none has had one yet. */
+  /** Returns `host:port` of the latest known leader, or null if no node has reported one yet. */
   addressOf(partition: number): string | null {
     return this.#leaders.get(partition)?.address ?? null;
   }
@@ -37,21 +37,21 @@ export class LeaderWatch {
     for (const connection of this.#connections) connection.close();
   }
 
-  /** Asks this node too, until all is closed. */
+  /** Polls the node at `address` until the watch is closed. */
   async watch(address: string): Promise<void> {
     while (!this.#isClosed) {
       const connection = await KafkaConnection.open(address, this.#password).catch(() => null);
       if (connection !== null) {
         this.#connections.push(connection);
-        // It ends with its node, or is closed here.
-        await this.#askOver(connection).catch(() => {});
+        // Polling fails when the node exits or `close` is called.
+        await this.#poll(connection).catch(() => {});
         this.#connections = this.#connections.filter((other) => other !== connection);
       }
       await pause(POLL_INTERVAL_MS);
     }
   }
 
-  async #askOver(connection: KafkaConnection): Promise<void> {
+  async #poll(connection: KafkaConnection): Promise<void> {
     while (!this.#isClosed) {
       const request = {
         topics: [{ name: this.#topic }],
@@ -63,17 +63,17 @@ export class LeaderWatch {
       for (const { partitionIndex, leaderId, leaderEpoch } of topics[0]!.partitions) {
         const leader = brokers.find(({ nodeId }) => nodeId === leaderId);
         if (leader !== undefined) {
-          this.#note(partitionIndex, { address: `${leader.host}:${leader.port}`, epoch: leaderEpoch });
+          this.#updateLeader(partitionIndex, { address: `${leader.host}:${leader.port}`, epoch: leaderEpoch });
         }
       }
       await pause(POLL_INTERVAL_MS);
     }
   }
 
-  #note(partition: number, leader: Leader): void {
+  #updateLeader(partition: number, leader: Leader): void {
     const known = this.#leaders.get(partition);
     if (known !== undefined && known.epoch >= leader.epoch) return;
     this.#leaders.set(partition, leader);
-    if (known?.address !== leader.address) { for (const moved of this.onMoved) moved(partition); }
+    if (known?.address !== leader.address) { for (const listener of this.onLeaderChange) listener(partition); }
   }
 }

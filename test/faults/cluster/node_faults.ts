@@ -1,4 +1,4 @@
-/** What can happen to the nodes of a cluster, and what an operator does to them. */
+/** Faults and operator actions that can be applied to the nodes of a cluster. */
 import assert from "node:assert/strict";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -13,96 +13,108 @@ import { ROOT } from "../../../tools/paths.mjs";
 import type { NodeProcess } from "../../processes/cluster_processes.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { STUCK_MS_MAX } from "./recorded_topic.ts";
-import { command, type Stage, TOPIC } from "./testbed.ts";
+import { command, type Testbed, TOPIC } from "./testbed.ts";
 
 const POLL_INTERVAL_MS = 100;
 
-/** One time that a fault strikes. */
-export interface Strike extends Stage {
-  /** Its gap is measured. */
+/** The context of one fault injection. */
+export interface Injection extends Testbed {
+  /** The partition whose unavailability is measured. */
   readonly partition: number;
-  /** Its leader, and that node's place. */
+  /** The leader of that partition. `nodeIndex` is its index in the cluster. */
   readonly node: NodeProcess;
-  readonly place: number;
-  /** How many faults this cluster has had. */
-  readonly turn: number;
-  /** Waits until another node leads the partition, and all clients get answers. */
-  othersGoOn(): Promise<void>;
+  readonly nodeIndex: number;
+  /** The number of faults already injected into this cluster. */
+  readonly cycle: number;
+  /** Waits until another node leads the partition and all clients receive acknowledgements. */
+  waitForFailover(): Promise<void>;
 }
 
 export interface NodeFault {
   readonly name: string;
-  /** Strikes, and heals. */
-  readonly run: (strike: Strike) => Promise<void>;
+  /** Injects the fault, then heals it. */
+  readonly run: (injection: Injection) => Promise<void>;
 }
 
-/** A fault of the leader, without which the others must go on. */
-function ofLeader(name: string, hit: (strike: Strike) => unknown, heal: (strike: Strike) => unknown): NodeFault {
-  const run = async (strike: Strike): Promise<void> => {
-    await hit(strike);
-    await strike.othersGoOn();
-    await heal(strike);
+/** Builds a fault that disables the leader, waits for failover, and then heals the old leader. */
+function leaderFault(
+  name: string,
+  inject: (injection: Injection) => unknown,
+  heal: (injection: Injection) => unknown,
+): NodeFault {
+  const run = async (injection: Injection): Promise<void> => {
+    await inject(injection);
+    await injection.waitForFailover();
+    await heal(injection);
   };
   return { name, run };
 }
 
-export const KILL = ofLeader("SIGKILL", ({ node }) => node.process.kill(), ({ node }) => node.start());
-export const STOP = ofLeader("SIGTERM", ({ node }) => node.process.stop(), ({ node }) => node.start());
-export const FREEZE = ofLeader(
+export const KILL = leaderFault("SIGKILL", ({ node }) => node.process.kill(), ({ node }) => node.start());
+export const STOP = leaderFault("SIGTERM", ({ node }) => node.process.stop(), ({ node }) => node.start());
+export const FREEZE = leaderFault(
   "SIGSTOP",
   ({ node }) => node.process.signal("SIGSTOP"),
   ({ node }) => node.process.signal("SIGCONT"),
 );
 
-/** Clients still reach the node, and the other nodes do not. */
-function cut(name: string, { hears, isHeard }: { readonly hears: boolean; readonly isHeard: boolean }): NodeFault {
-  const hit = ({ cluster, ways, place }: Strike): void => {
+/** Partitions the leader from the other nodes. Clients can still reach it. */
+function networkPartition(
+  name: string,
+  { canReceive, canSend }: { readonly canReceive: boolean; readonly canSend: boolean },
+): NodeFault {
+  const inject = ({ cluster, links: ways, nodeIndex }: Injection): void => {
     for (const other of cluster.nodes.keys()) {
-      if (!isHeard && other !== place) ways.cut(place, other);
-      if (!hears && other !== place) ways.cut(other, place);
+      if (!canSend && other !== nodeIndex) ways.cut(nodeIndex, other);
+      if (!canReceive && other !== nodeIndex) ways.cut(other, nodeIndex);
     }
   };
-  return ofLeader(name, hit, ({ ways }) => ways.heal());
+  return leaderFault(name, inject, ({ links: ways }) => ways.heal());
 }
 
-export const CUTS = [
-  cut("a cut", { hears: false, isHeard: false }),
-  cut("a cut of what it hears", { hears: false, isHeard: true }),
-  cut("a cut of what it says", { hears: true, isHeard: false }),
+export const NETWORK_PARTITIONS = [
+  networkPartition("a network partition", { canReceive: false, canSend: false }),
+  networkPartition("an inbound partition", { canReceive: false, canSend: true }),
+  networkPartition("an outbound partition", { canReceive: true, canSend: false }),
 ];
 
-/** Of all that the leader says and hears. It may go on leading, or not. */
+/** Delays all peer traffic to and from the leader, which may or may not lose its leadership. */
 export function delayOf(delayMs: number): NodeFault {
-  const run = async ({ cluster: { proxies }, topic, place }: Strike): Promise<void> => {
-    proxies.delay(place, delayMs);
-    await topic.moreAnswers(20);
+  const run = async ({ cluster: { proxies }, topic, nodeIndex }: Injection): Promise<void> => {
+    proxies.delay(nodeIndex, delayMs);
+    await topic.waitForAcks(20);
     proxies.heal();
   };
   return { name: `a delay of ${delayMs} ms`, run };
 }
 
-/** Without a majority the others refuse in a way that clients retry, and all goes on as soon as there is one again. */
+/**
+ * Kills `count` nodes. Without a quorum the survivors must return a retriable error, and the cluster must recover as
+ * soon as it has a quorum again.
+ */
 export function killOf(count: number): NodeFault {
-  const run = async (strike: Strike): Promise<void> => {
-    const { cluster: { nodes }, topic, place, partition, random } = strike;
-    // The leader is among them, or is one of those that are left without a majority.
-    const lacking = Math.max(0, count - Math.floor((nodes.length - 1) / 2));
-    const first = place + (lacking === 0 ? 0 : random.below(2));
-    const struck = [...nodes.slice(first), ...nodes].slice(0, count);
-    await Promise.all(struck.map(({ process }) => process.kill()));
-    if (lacking === 0) await strike.othersGoOn();
-    else for (const node of nodes.filter((each) => !struck.includes(each))) await assertRefuses(node, partition);
-    await Promise.all(struck.slice(0, lacking).map((node) => node.start()));
-    await topic.moreAnswers(20);
-    await topic.allRead();
-    await Promise.all(struck.slice(lacking).map((node) => node.start()));
+  const run = async (injection: Injection): Promise<void> => {
+    const { cluster: { nodes }, topic, nodeIndex, partition, random } = injection;
+    // The leader is either killed or left among the survivors without a quorum.
+    const neededForQuorum = Math.max(0, count - Math.floor((nodes.length - 1) / 2));
+    const first = nodeIndex + (neededForQuorum === 0 ? 0 : random.below(2));
+    const killed = [...nodes.slice(first), ...nodes].slice(0, count);
+    await Promise.all(killed.map(({ process }) => process.kill()));
+    if (neededForQuorum === 0) await injection.waitForFailover();
+    else {for (const node of nodes.filter((each) => !killed.includes(each))) {
+        await assertRejectsRequests(node, partition);
+      }}
+    await Promise.all(killed.slice(0, neededForQuorum).map((node) => node.start()));
+    await topic.waitForAcks(20);
+    await topic.waitForConsumers();
+    await Promise.all(killed.slice(neededForQuorum).map((node) => node.start()));
   };
   return { name: `SIGKILL of ${count}`, run };
 }
 
-async function assertRefuses({ address }: NodeProcess, partition: number): Promise<void> {
+async function assertRejectsRequests({ address }: NodeProcess, partition: number): Promise<void> {
   const connection = await KafkaConnection.open(address);
-  await until("a node without a majority does not refuse reads with NOT_LEADER_OR_FOLLOWER", async () => {
+  await until("a node without a quorum does not reject fetches with NOT_LEADER_OR_FOLLOWER", async () => {
     const topics = [{ topic: TOPIC, partitions: [{ partition, fetchOffset: 0, partitionMaxBytes: 1 }] }];
     const { responses } = await connection.call(fetchApi, 11, {
       maxWaitMs: 0,
@@ -122,58 +134,70 @@ async function assertRefuses({ address }: NodeProcess, partition: number): Promi
 }
 
 export const POWER_LOSS: NodeFault = {
-  name: "a power loss of all",
+  name: "a power loss on all nodes",
   async run({ cluster: { nodes }, disks }) {
     await Promise.all(nodes.map(({ process }) => process.kill()));
     for (const disk of disks) {
       const witness = `${disk.dataPath}.unsynced`;
       await writeFile(witness, "never synced", { flag: "a" });
       disk.losePower();
-      assert.notEqual(await readFile(witness, "utf8").catch(() => ""), "never synced", "That was no power loss");
+      assert.notEqual(
+        await readFile(witness, "utf8").catch(() => ""),
+        "never synced",
+        "Unsynced data survived the power loss",
+      );
     }
     await Promise.all(nodes.map((node) => node.start()));
   },
 };
 
-export const FULL_DISK = ofLeader("a full disk", ({ disks, place }) => disks[place]!.fill(), async (strike) => {
-  await strike.disks[strike.place]!.release();
-  await whenWhole(strike);
-});
+export const FULL_DISK = leaderFault(
+  "a full disk",
+  ({ disks, nodeIndex }) => disks[nodeIndex]!.fill(),
+  async (injection) => {
+    await injection.disks[injection.nodeIndex]!.release();
+    await waitForFullReplication(injection);
+  },
+);
 
-/** In old records of the replica that should lead. It is asked for them, and must be whole again afterwards. */
+/** Flips a bit in old records of the preferred replica, then reads them from it. The replica must end up repaired. */
 export const FLIPPED_BIT: NodeFault = {
   name: "a flipped bit",
-  async run(strike) {
-    const { topic, partition, random, turn } = strike;
-    const node = await leadPreferred(strike);
+  async run(injection) {
+    const { topic, partition, random, cycle } = injection;
+    const node = await electPreferredLeader(injection);
     const path = join(node.options.dataPath, `${TOPIC}-${partition}`, `${"0".repeat(20)}.log`);
     await node.process.stop();
     const bytes = await readFile(path);
     const at = random.below(bytes.length >> 1);
-    const sound = bytes[at]!;
-    bytes[at] = sound ^ (1 << random.below(8));
+    const original = bytes[at]!;
+    bytes[at] = original ^ (1 << random.below(8));
     await writeFile(path, bytes);
     await node.start();
-    await leadPreferred(strike);
-    topic.consume(`after flip ${turn}`);
-    await topic.allRead();
-    // What a start has not found, the read has. Then it is for the operator.
-    const { problems } = await ask(node, (client) => client.placement.status());
+    await electPreferredLeader(injection);
+    topic.consume(`after flip ${cycle}`);
+    await topic.waitForConsumers();
+    // The read detects any corruption that startup missed. If the node reports it, repair the replica as an operator
+    // would.
+    const { problems } = await withClient(node, (client) => client.placement.status());
     if (problems.some(({ detail }) => detail.includes(path))) {
       await node.process.stop();
       await rm(dirname(path), { recursive: true });
       await node.start();
     }
-    await until(`byte ${at} of ${path} stays wrong`, async () => (await readFile(path).catch(() => []))[at] === sound);
-    await whenWhole(strike);
+    await until(
+      `byte ${at} of ${path} was not repaired`,
+      async () => (await readFile(path).catch(() => []))[at] === original,
+    );
+    await waitForFullReplication(injection);
   },
 };
 
-async function leadPreferred({ cluster, topic, partition }: Strike): Promise<NodeProcess> {
-  const { topics } = await ask(cluster.nodes[0]!, (client) => client.metadata([TOPIC]));
+async function electPreferredLeader({ cluster, topic, partition }: Injection): Promise<NodeProcess> {
+  const { topics } = await withClient(cluster.nodes[0]!, (client) => client.metadata([TOPIC]));
   const node = cluster.nodes[topics[0]!.partitions[partition]!.replicas[0]! - 1]!;
   const connection = await KafkaConnection.open(node.address);
-  await until("the preferred leader is not elected", async () => {
+  await until("the preferred leader was not elected", async () => {
     const topicPartitions = [{ topic: TOPIC, partitions: [partition] }];
     await connection.call(electLeadersApi, 2, { electionType: 0, topicPartitions, timeoutMs: 5_000 });
     return topic.leaders.addressOf(partition) === node.address;
@@ -182,31 +206,31 @@ async function leadPreferred({ cluster, topic, partition }: Strike): Promise<Nod
   return node;
 }
 
-/** Of each node in turn, the next when the last is ready. From then on it runs the program of this tree. */
+/** One step of a rolling restart: restarts the next node with the code of this checkout and waits until it is ready. */
 export const RESTART: NodeFault = {
   name: "a restart",
-  async run({ cluster: { nodes }, kind, turn }) {
-    const node = nodes[turn % nodes.length]!;
+  async run({ cluster: { nodes }, kind, cycle }) {
+    const node = nodes[cycle % nodes.length]!;
     await node.process.stop();
     await node.change({ kind, root: ROOT }).start();
   },
 };
 
-export const GROWTH: NodeFault = {
-  name: "one broker became three",
-  async run(strike) {
-    const { cluster, topic, node } = strike;
+export const EXPAND: NodeFault = {
+  name: "expanding to three nodes",
+  async run(injection) {
+    const { cluster, topic, node } = injection;
     await node.process.stop();
     await node.change({ cluster: node.address }).start();
     for (const { address } of await Promise.all([cluster.add(), cluster.add()])) void topic.leaders.watch(address);
-    await whenWhole(strike);
+    await waitForFullReplication(injection);
   },
 };
 
 export const ADD_AND_REMOVE: NodeFault = {
   name: "add, balance and remove",
-  async run(strike) {
-    const { cluster, topic, node } = strike;
+  async run(injection) {
+    const { cluster, topic, node } = injection;
     const { address } = await cluster.add();
     void topic.leaders.watch(address);
     assert.match(
@@ -217,39 +241,42 @@ export const ADD_AND_REMOVE: NodeFault = {
     assert.equal((await node.process.stop({ signalSent: true })).code, 1);
     await assert.rejects(node.start(), /was removed from cluster \S+ Empty the directory/);
     cluster.nodes = cluster.nodes.filter((each) => each !== node);
-    await whenWhole(strike);
+    await waitForFullReplication(injection);
   },
 };
 
 export const REPLACE: NodeFault = {
   name: "a lost disk",
-  async run(strike) {
-    const { cluster, node } = strike;
+  async run(injection) {
+    const { cluster, node } = injection;
     const id = await idOf(node);
     await node.process.kill();
     await rm(node.options.dataPath, { recursive: true });
-    await strike.othersGoOn();
+    await injection.waitForFailover();
     await node.change({ cluster: cluster.addresses.join(",") }).start();
     await command(`cluster remove ${id} -broker ${node.address}`);
-    await whenWhole(strike);
+    await waitForFullReplication(injection);
   },
 };
 
 async function idOf(node: NodeProcess): Promise<number> {
-  return (await ask(node, (client) => client.metadata([]))).brokers[0]!.id;
+  return (await withClient(node, (client) => client.metadata([]))).brokers[0]!.id;
 }
 
-/** Waits until each node has a sound replica of each partition. */
-function whenWhole({ cluster: { nodes } }: Stage): Promise<void> {
-  return ask(nodes[0]!, (client) =>
-    until("replicas stay missing", async () => {
+/** Waits until every node has an intact, in-sync replica of every partition. */
+function waitForFullReplication({ cluster: { nodes } }: Testbed): Promise<void> {
+  return withClient(nodes[0]!, (client) =>
+    until("the topic stays under-replicated", async () => {
       const { topics: [topic] } = await client.metadata([TOPIC]);
       const { moves, problems } = await client.placement.status();
       return moves.length + problems.length === 0 && topic!.partitions.every(({ isr }) => isr.length === nodes.length);
     }));
 }
 
-async function ask<Answer>({ process }: NodeProcess, use: (client: NativeClient) => Promise<Answer>): Promise<Answer> {
+async function withClient<Result>(
+  { process }: NodeProcess,
+  use: (client: NativeClient) => Promise<Result>,
+): Promise<Result> {
   const client = await process.connect();
   return await use(client).finally(() => client.close());
 }

@@ -17,26 +17,26 @@ const RETRY_MS = 20;
 export interface ConsumerTarget {
   readonly topic: string;
   readonly partition: number;
-  /** Where the leader is now, `host:port`; null while there is none. */
+  /** Returns `host:port` of the current leader, or null if there is none. */
   readonly address: () => string | null;
-  /** The operator's, where the broker asks. */
+  /** The admin password, if the broker requires authentication. */
   readonly password?: string | undefined;
   readonly onRecords: (records: readonly { readonly offset: number; readonly value: string }[]) => void;
 }
 
-/** Reads a partition from its beginning, and goes on with its next leader where it was. */
+/** Consumes a partition from the beginning. After a leader change it resumes at the same offset. */
 export class PartitionConsumer {
   readonly #target: ConsumerTarget;
   #connection: KafkaConnection | null = null;
   #isClosed = false;
-  /** The next offset that it asks for. */
+  /** The next offset to fetch. */
   offset = 0;
 
   constructor(target: ConsumerTarget) {
     this.#target = target;
   }
 
-  /** Reads until it is closed. Fails when the log ends before what it has given already, or is damaged. */
+  /** Consumes until closed. Throws if the log ends before an offset that was already read, or if a batch is corrupt. */
   async run(): Promise<void> {
     while (!this.#isClosed) {
       const address = this.#target.address();
@@ -44,13 +44,13 @@ export class PartitionConsumer {
         ? null
         : await KafkaConnection.open(address, this.#target.password).catch(() => null);
       this.#connection = connection;
-      if (connection !== null && address === this.#target.address()) await this.#readOver(connection);
+      if (connection !== null && address === this.#target.address()) await this.#fetchLoop(connection);
       connection?.close();
       await pause(RETRY_MS);
     }
   }
 
-  /** The leader has moved. */
+  /** Call after a leader change. */
   reconnect(): void {
     this.#connection?.close();
   }
@@ -60,32 +60,37 @@ export class PartitionConsumer {
     this.reconnect();
   }
 
-  /** Until the connection fails, or the node leads no longer. */
-  async #readOver(connection: KafkaConnection): Promise<void> {
+  /**
+   * Fetches until the connection fails or the node returns an error, for example because it is no longer the leader.
+   */
+  async #fetchLoop(connection: KafkaConnection): Promise<void> {
     const { topic, partition } = this.#target;
     while (!this.#isClosed) {
       const partitions = [{ partition, fetchOffset: this.offset, partitionMaxBytes: FETCH_BYTES }];
       const topics = [{ topic, partitions }];
       const request = { maxWaitMs: FETCH_WAIT_MS, minBytes: 1, topics, forgottenTopicsData: [] };
       const response = await connection.call(fetchApi, FETCH_VERSION, request).catch(() => null);
-      const answer = response?.responses[0]?.partitions[0];
-      const isOut = answer?.errorCode === KAFKA_ERRORS.OFFSET_OUT_OF_RANGE;
-      assert.ok(!isOut, `lost: ${topic}-${partition} ends before offset ${this.offset}, up to which it was read`);
-      if (answer?.errorCode !== KAFKA_ERRORS.NONE) return;
-      await this.#take(answer.records ?? new Uint8Array());
+      const fetched = response?.responses[0]?.partitions[0];
+      const isOutOfRange = fetched?.errorCode === KAFKA_ERRORS.OFFSET_OUT_OF_RANGE;
+      assert.ok(
+        !isOutOfRange,
+        `lost: ${topic}-${partition} ends before offset ${this.offset}, which the consumer had reached`,
+      );
+      if (fetched?.errorCode !== KAFKA_ERRORS.NONE) return;
+      await this.#consume(fetched.records ?? new Uint8Array());
     }
   }
 
-  async #take(bytes: Uint8Array): Promise<void> {
+  async #consume(bytes: Uint8Array): Promise<void> {
     const { topic, partition, onRecords } = this.#target;
     for (let at = 0; at < bytes.length;) {
       const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: FETCH_BYTES });
-      assert.ok(!isBatchParseError(batch), `changed: ${topic}-${partition} has no whole batch behind ${this.offset}`);
+      assert.ok(!isBatchParseError(batch), `changed: ${topic}-${partition} has no valid batch at ${this.offset}`);
       const plain = await decompressRecords(batch, currentPlatform().compression, LIMITS.decompressedBytesMax);
       const records = readRecords(batch, { from: this.offset, plain });
       assert.ok(
         !isRecordsDecodeError(records),
-        `changed: ${topic}-${partition} has a bad batch at ${batch.baseOffset}`,
+        `changed: ${topic}-${partition} has an undecodable batch at ${batch.baseOffset}`,
       );
       if (records.length > 0) {
         onRecords(records.map(({ offset, value }) => ({ offset, value: new TextDecoder().decode(value!) })));

@@ -1,8 +1,9 @@
 /**
- * Another client's producer as a program: `PROGRAM HOST:PORT,… TOPIC PARTITIONS NAME`. It sends the values `NAME 0`,
- * `NAME 1` and so on to the partitions in turn, about a hundred a second, until its standard input ends. For each record it
- * prints `PARTITION OFFSET NUMBER` when it is acknowledged, or `error TEXT` when the application is told that it was not.
- * `REQUEST_TIMEOUT_MS` in its environment is its `request.timeout.ms`, if it knows that.
+ * Runs a third-party producer as a child process: `PROGRAM HOST:PORT,… TOPIC PARTITIONS NAME`. The program sends the
+ * values `NAME 0`, `NAME 1` and so on to the partitions in round-robin order, about 100 per second, until its standard
+ * input is closed. For each record it prints `PARTITION OFFSET NUMBER` on acknowledgement, or `error TEXT` if the
+ * client library reports a failure. The environment variable `REQUEST_TIMEOUT_MS` sets `request.timeout.ms`, if the
+ * client supports it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +24,7 @@ export interface ProducerProgramTarget {
   readonly onAcknowledged: (partition: number, offset: number) => void;
 }
 
-interface Answer {
+interface Ack {
   readonly partition: number;
   readonly offset: number;
   readonly number: number;
@@ -31,13 +32,13 @@ interface Answer {
 
 export class ProducerProgram implements AsyncDisposable {
   readonly name: string;
-  /** What the application was told of records that were not stored, and what the program said before it failed. */
+  /** Errors that the client library reported, and any other output of the program. */
   readonly errors: string[] = [];
   readonly #target: ProducerProgramTarget;
   readonly #child: ChildProcess;
-  readonly #ended: Promise<unknown>;
-  readonly #answers: Answer[] = [];
-  readonly #answeredMs = new Map<number, number>();
+  readonly #exited: Promise<unknown>;
+  readonly #acks: Ack[] = [];
+  readonly #lastAckMs = new Map<number, number>();
   #longestGapMs = 0;
 
   constructor({ name, command, args, env }: ProducerCommand, target: ProducerProgramTarget) {
@@ -49,25 +50,25 @@ export class ProducerProgram implements AsyncDisposable {
       ...(env === undefined ? {} : { env: env as NodeJS.ProcessEnv }),
     });
     const lines = createInterface(this.#child.stdout!);
-    lines.on("line", (line) => this.#note(line));
-    this.#ended = Promise.all([once(this.#child, "close"), once(lines, "close")]);
+    lines.on("line", (line) => this.#onLine(line));
+    this.#exited = Promise.all([once(this.#child, "close"), once(lines, "close")]);
   }
 
-  /** Whether each partition has answered since that moment, by `performance.now()`. */
-  isAnsweredSince(sinceMs: number): boolean {
-    return [...this.#answeredMs.values()].filter((atMs) => atMs > sinceMs).length === this.#target.partitions;
+  /** Returns whether every partition has acknowledged a record since `sinceMs`, a `performance.now()` time. */
+  hasAcksSince(sinceMs: number): boolean {
+    return [...this.#lastAckMs.values()].filter((atMs) => atMs > sinceMs).length === this.#target.partitions;
   }
 
-  /** The longest time in which a partition gave no answer since the last call. */
+  /** Returns and resets the longest interval between two acknowledgements of one partition. */
   takeGapMs(): number {
     const gapMs = this.#longestGapMs;
     this.#longestGapMs = 0;
     return gapMs;
   }
 
-  /** In the order of sending. */
+  /** In send order. */
   get sends(): readonly Send[] {
-    return this.#answers.toSorted((one, other) => one.number - other.number).map(({ partition, offset, number }) => ({
+    return this.#acks.toSorted((one, other) => one.number - other.number).map(({ partition, offset, number }) => ({
       kind: "send",
       producer: this.name,
       partition: `${this.#target.topic}-${partition}`,
@@ -76,26 +77,26 @@ export class ProducerProgram implements AsyncDisposable {
     }));
   }
 
-  /** Sends nothing new, and resolves when everything has its answer. */
+  /** Stops sending, and resolves when all outstanding records have completed and the program has exited. */
   async finish(): Promise<void> {
     this.#child.stdin!.end();
-    await this.#ended;
-    if (this.#child.exitCode !== 0) this.errors.push(`it ended with ${this.#child.exitCode ?? this.#child.signalCode}`);
+    await this.#exited;
+    if (this.#child.exitCode !== 0) this.errors.push(`exited with ${this.#child.exitCode ?? this.#child.signalCode}`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill("SIGKILL");
-    await this.#ended;
+    await this.#exited;
   }
 
-  #note(line: string): void {
+  #onLine(line: string): void {
     const numbers = /^(\d+) (\d+) (\d+)$/.exec(line);
     if (numbers === null) return void this.errors.push(line);
     const [partition, offset, number] = numbers.slice(1).map(Number) as [number, number, number];
     const nowMs = performance.now();
-    this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - (this.#answeredMs.get(partition) ?? nowMs));
-    this.#answeredMs.set(partition, nowMs);
-    this.#answers.push({ partition, offset, number });
+    this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - (this.#lastAckMs.get(partition) ?? nowMs));
+    this.#lastAckMs.set(partition, nowMs);
+    this.#acks.push({ partition, offset, number });
     this.#target.onAcknowledged(partition, offset);
   }
 }

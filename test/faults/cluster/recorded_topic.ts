@@ -1,68 +1,73 @@
-/** A topic with producers and consumers that write down all that they are told. */
+/** A topic with producers and consumers that record every response in a history. */
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import type { ClusterProcesses } from "../../processes/cluster_processes.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import { IdempotentProducer } from "../idempotent_producer.ts";
 import { describeAnomaly, findAnomalies, type HistoryEvent, type Poll, type Send } from "./history.ts";
-import { KeyedProducer } from "./idempotency_key_producer.ts";
+import { IdempotencyKeyProducer } from "./idempotency_key_producer.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { PartitionConsumer } from "./partition_consumer.ts";
 import { type ProducerCommand, ProducerProgram } from "./producer_program.ts";
 
 const POLL_INTERVAL_MS = 5;
-/** Clients that take all of the machine would measure themselves. */
-const PACE_MS = 10;
+/** Throttles the producers. If they saturated the CPU, the test would measure the clients instead of the cluster. */
+const SEND_INTERVAL_MS = 10;
 const ANOMALIES_SHOWN = 10;
-/** Clients that get nowhere for so long will not. Any election is long over by then, on a busy machine too. */
+/**
+ * Clients that make no progress for this long are considered stuck. Any election finishes much sooner, even on a loaded
+ * host.
+ */
 export const STUCK_MS_MAX = 60_000;
 
-/** What a partition has told its producer. */
+/** Acknowledgement statistics of one partition. */
 interface Progress {
-  answers: number;
-  /** The offset behind the last acknowledged record. */
+  acks: number;
+  /** The offset after the last acknowledged record. */
   end: number;
-  lastAnswerMs: number;
+  lastAckMs: number;
   longestGapMs: number;
 }
 
-/** For a cluster that asks: the operator's password for Kafka's protocol, a token for HTTP. */
-export interface ClientSecrets {
+/**
+ * Credentials for a cluster that requires authentication: the admin password for the Kafka protocol, a token for HTTP.
+ */
+export interface ClientCredentials {
   readonly password?: string;
   readonly token?: string;
 }
 
 export class RecordedTopic implements AsyncDisposable {
   readonly leaders: LeaderWatch;
-  /** Other people's producers. They must not tell the application of any error. */
+  /** Third-party producers. They must not report any error to the application. */
   readonly programs: ProducerProgram[] = [];
   readonly #name: string;
   readonly #password: string | undefined;
   readonly #progress: readonly Progress[];
   readonly #producers: readonly IdempotentProducer[];
-  readonly #keyedProducers: readonly KeyedProducer[];
+  readonly #httpProducers: readonly IdempotencyKeyProducer[];
   readonly #consumers: PartitionConsumer[] = [];
   readonly #polls: Poll[] = [];
   readonly #producing: Promise<unknown>;
   readonly #consuming: Promise<unknown>[] = [];
-  /** What a client has found wrong by itself. */
-  #fault: unknown = null;
+  /** The first error that a client threw. */
+  #clientError: unknown = null;
 
-  /** Begins to produce, to each partition with a producer over Kafka's protocol and one over HTTP. The topic is there. */
+  /** Starts one Kafka producer and one HTTP producer per partition. The topic must already exist. */
   constructor(
     name: string,
     partitions: number,
     cluster: ClusterProcesses,
     random: SeededRandom,
-    { password, token }: ClientSecrets,
+    { password, token }: ClientCredentials,
   ) {
     this.#password = password;
     this.#name = name;
     this.leaders = new LeaderWatch(name, cluster.addresses, password);
     this.#progress = Array.from({ length: partitions }, () => ({
-      answers: 0,
+      acks: 0,
       end: 0,
-      lastAnswerMs: performance.now(),
+      lastAckMs: performance.now(),
       longestGapMs: 0,
     }));
     this.#producers = this.#progress.map((progress, partition) =>
@@ -70,13 +75,13 @@ export class RecordedTopic implements AsyncDisposable {
         topic: name,
         partition,
         address: () => this.leaders.addressOf(partition),
-        onAcknowledged: (offset, values) => noteAnswer(progress, offset + values.length),
-        paceMs: PACE_MS,
+        onAcknowledged: (offset, values) => recordAck(progress, offset + values.length),
+        sendIntervalMs: SEND_INTERVAL_MS,
         password,
       }, random)
     );
-    this.#keyedProducers = this.#progress.map((progress, partition) =>
-      new KeyedProducer(`h${partition}`, {
+    this.#httpProducers = this.#progress.map((progress, partition) =>
+      new IdempotencyKeyProducer(`h${partition}`, {
         topic: name,
         partition,
         url: () => {
@@ -87,12 +92,12 @@ export class RecordedTopic implements AsyncDisposable {
         onAcknowledged: (offset) => progress.end = Math.max(progress.end, offset + 1),
       }, random)
     );
-    this.leaders.onMoved.add((partition) => this.#producers[partition]!.reconnect());
-    const producers = [...this.#producers, ...this.#keyedProducers];
+    this.leaders.onLeaderChange.add((partition) => this.#producers[partition]!.reconnect());
+    const producers = [...this.#producers, ...this.#httpProducers];
     this.#producing = Promise.all(producers.map((producer) => this.#watched(producer.run())));
   }
 
-  /** All that clients were told. */
+  /** All sends and polls of the built-in clients. */
   get history(): readonly HistoryEvent[] {
     const send = (producer: string, partition: number, values: readonly string[], offset: number | null): Send => ({
       kind: "send",
@@ -105,7 +110,7 @@ export class RecordedTopic implements AsyncDisposable {
       ...this.#producers.flatMap(({ batches }, partition) =>
         batches.map(({ values, offset }) => send(`p${partition}`, partition, values, offset))
       ),
-      ...this.#keyedProducers.flatMap(({ records }, partition) =>
+      ...this.#httpProducers.flatMap(({ records }, partition) =>
         records.map(({ value, offset }) => send(`h${partition}`, partition, [value], offset))
       ),
       ...this.#polls,
@@ -116,7 +121,7 @@ export class RecordedTopic implements AsyncDisposable {
     return this.#producers.reduce((sum, { retries }) => sum + retries, 0);
   }
 
-  /** A consumer of all partitions, from their beginnings. */
+  /** Starts a consumer that reads all partitions from the beginning. */
   consume(consumer: string): void {
     for (const partition of this.#progress.keys()) {
       const reader = new PartitionConsumer({
@@ -127,7 +132,7 @@ export class RecordedTopic implements AsyncDisposable {
         onRecords: (records) =>
           this.#polls.push({ kind: "poll", consumer, partition: `${this.#name}-${partition}`, records }),
       });
-      this.leaders.onMoved.add((moved) => {
+      this.leaders.onLeaderChange.add((moved) => {
         if (moved === partition) reader.reconnect();
       });
       this.#consumers.push(reader);
@@ -135,28 +140,31 @@ export class RecordedTopic implements AsyncDisposable {
     }
   }
 
-  /** Waits until each partition has given so many more answers: the cluster works, whatever was done to it. */
-  async moreAnswers(count: number): Promise<void> {
-    const goals = this.#progress.map(({ answers }) => answers + count);
+  /** Waits for `count` more acknowledgements from each partition, which shows that the cluster is available. */
+  async waitForAcks(count: number): Promise<void> {
+    const goals = this.#progress.map(({ acks }) => acks + count);
     await this.until(
-      () => goals.flatMap((goal, at) => this.#progress[at]!.answers < goal ? [at] : []),
-      "producers get no answer",
+      () => goals.flatMap((goal, at) => this.#progress[at]!.acks < goal ? [at] : []),
+      "producers receive no acknowledgements",
     );
     const nowMs = performance.now();
     await this.until(
       () =>
-        this.programs.flatMap((program, at) => program.isAnsweredSince(nowMs) || program.errors.length > 0 ? [] : [at]),
-      "a client gets no answer",
+        this.programs.flatMap((program, at) => program.hasAcksSince(nowMs) || program.errors.length > 0 ? [] : [at]),
+      "a third-party producer receives no acknowledgements",
     );
     this.#assertNoErrors();
   }
 
-  /** Waits until a partition is led from another address. */
-  async leaderMoved(partition: number, from: string): Promise<void> {
-    await this.until(() => this.leaders.addressOf(partition) === from ? [partition] : [], "no other node leads");
+  /** Waits until the leader of `partition` is no longer at the address `from`. */
+  async waitForNewLeader(partition: number, from: string): Promise<void> {
+    await this.until(
+      () => this.leaders.addressOf(partition) === from ? [partition] : [],
+      "no other node became leader",
+    );
   }
 
-  /** The longest time in which a partition gave no answer since the last call. */
+  /** Returns and resets the longest interval between two acknowledgements of the partition. */
   takeGapMs(partition: number): number {
     const progress = this.#progress[partition]!;
     const gapMs = progress.longestGapMs;
@@ -173,7 +181,10 @@ export class RecordedTopic implements AsyncDisposable {
     this.programs.push(new ProducerProgram(command, { addresses, topic: this.#name, partitions, onAcknowledged }));
   }
 
-  /** Ends producing, reads all once more, and finds no anomaly in what clients were told, others too. How many records were sent. */
+  /**
+   * Stops producing, reads the whole topic again, and asserts that the history of all clients, including third-party
+   * ones, has no anomalies. Returns the number of records sent.
+   */
   async check(): Promise<number> {
     for (const program of this.programs) await program.finish();
     this.#assertNoErrors();
@@ -186,41 +197,43 @@ export class RecordedTopic implements AsyncDisposable {
     return history.reduce((sum, event) => event.kind === "send" ? sum + event.values.length : sum, 0);
   }
 
-  /** Ends when every batch has its answer, and every consumer has read all of them. */
+  /** Stops the producers, and waits until every batch is acknowledged and read by every consumer. */
   async #finish(): Promise<void> {
     const partitions = this.#progress.length;
-    for (const producer of [...this.#producers, ...this.#keyedProducers]) producer.stop();
+    for (const producer of [...this.#producers, ...this.#httpProducers]) producer.stop();
     await this.until(
-      () => [...this.#producers, ...this.#keyedProducers].flatMap(({ isDone }, at) => isDone ? [] : [at % partitions]),
-      "producers get no answer",
+      () => [...this.#producers, ...this.#httpProducers].flatMap(({ isDone }, at) => isDone ? [] : [at % partitions]),
+      "producers receive no acknowledgements",
     );
-    await this.allRead();
+    await this.waitForConsumers();
   }
 
-  /** Waits until every consumer has read what is acknowledged now. */
-  async allRead(): Promise<void> {
+  /** Waits until every consumer has read all records acknowledged so far. */
+  async waitForConsumers(): Promise<void> {
     const ends = this.#progress.map(({ end }) => end);
     const partitions = ends.length;
     const isBehind = (reader: PartitionConsumer, at: number): boolean => reader.offset < ends[at % partitions]!;
     await this.until(
       () => this.#consumers.flatMap((reader, at) => isBehind(reader, at) ? [at % partitions] : []),
-      "consumers do not get to the end",
+      "consumers do not reach the end of the log",
     );
   }
 
-  /** Ends all clients, whatever they wait for. */
+  /** Closes all clients and abandons their pending requests. */
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const client of [...this.#producers, ...this.#keyedProducers, ...this.#consumers]) client.close();
+    for (const client of [...this.#producers, ...this.#httpProducers, ...this.#consumers]) client.close();
     this.leaders.close();
     for (const program of this.programs) await program[Symbol.asyncDispose]();
     await Promise.all([this.#producing, ...this.#consuming]);
   }
 
-  /** Waits until no partition, or whatever else has these numbers, is missing any more. */
-  async until(missing: () => readonly number[], what: string): Promise<void> {
+  /**
+   * Waits until `missing` returns no more partition or client indexes. Throws if a client fails or the wait times out.
+   */
+  async until(missing: () => readonly number[], description: string): Promise<void> {
     for (let waitedMs = 0; missing().length > 0; waitedMs += POLL_INTERVAL_MS) {
-      if (this.#fault !== null) throw this.#fault;
-      if (waitedMs > STUCK_MS_MAX) throw new Error(`unavailable: ${what}: ${missing().join(", ")}`);
+      if (this.#clientError !== null) throw this.#clientError;
+      if (waitedMs > STUCK_MS_MAX) throw new Error(`unavailable: ${description}: ${missing().join(", ")}`);
       await pause(POLL_INTERVAL_MS);
     }
   }
@@ -230,14 +243,14 @@ export class RecordedTopic implements AsyncDisposable {
   }
 
   #watched(running: Promise<void>): Promise<void> {
-    return running.catch((thrown) => void (this.#fault ??= thrown));
+    return running.catch((thrown) => void (this.#clientError ??= thrown));
   }
 }
 
-function noteAnswer(progress: Progress, end: number): void {
+function recordAck(progress: Progress, end: number): void {
   const nowMs = performance.now();
-  progress.longestGapMs = Math.max(progress.longestGapMs, nowMs - progress.lastAnswerMs);
-  progress.lastAnswerMs = nowMs;
-  progress.answers += 1;
+  progress.longestGapMs = Math.max(progress.longestGapMs, nowMs - progress.lastAckMs);
+  progress.lastAckMs = nowMs;
+  progress.acks += 1;
   progress.end = Math.max(progress.end, end);
 }

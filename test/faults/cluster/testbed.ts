@@ -1,4 +1,4 @@
-/** A cluster of processes with all that faults need around it, and a topic whose clients are at work. */
+/** A cluster of real processes with the infrastructure for fault injection, and a topic with running clients. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
@@ -16,78 +16,82 @@ import type { SeededRandom } from "../../seeded_random.ts";
 import { runTool } from "../external_command.ts";
 import { CannotRun } from "../fault.ts";
 import { mountSmallDisk, type SmallDisk } from "../small_disk.ts";
-import { makeMachines, waysOf } from "./network_namespaces.ts";
+import { createNamespaces, linksBetween } from "./network_namespaces.ts";
 import { RecordedTopic } from "./recorded_topic.ts";
 
 export const TOPIC = "orders";
 export const PARTITIONS = 3;
 const DISK_MEBIBYTES = 128;
 
-export interface StageOptions {
-  /** Default: three. One is a broker that stands alone. */
+export interface TestbedOptions {
+  /** Default: 3. With 1, the broker runs standalone. */
   readonly nodes?: number;
-  /** One node runs under another runtime. */
+  /** Runs one node on a different runtime. */
   readonly isMixed?: boolean;
-  /** What is between the nodes. Machines know each other by a secret, over TLS, and ask their clients. */
+  /**
+   * How the nodes are connected. In namespaces they use a cluster secret and TLS, and require clients to authenticate.
+   */
   readonly network?: "proxies" | "machines";
-  /** Each node has an ext4 of its own. */
+  /** Gives each node its own ext4 file system. */
   readonly hasDisks?: boolean;
-  /** The nodes begin with the program of the commit before, or of `SENTINEL_UPGRADE_FROM`. */
-  readonly isOld?: boolean;
+  /** Starts the nodes with the code of the previous commit, or of `SENTINEL_UPGRADE_FROM`. */
+  readonly startsOnOldVersion?: boolean;
 }
 
-export interface Stage {
+export interface Testbed {
   readonly kind: ProgramKind;
   readonly cluster: ClusterProcesses;
   readonly topic: RecordedTopic;
-  /** By the nodes' places. */
-  readonly ways: Pick<PeerProxies, "cut" | "heal">;
+  /** Controls the links between nodes, by node index. */
+  readonly links: Pick<PeerProxies, "cut" | "heal">;
   readonly disks: readonly SmallDisk[];
   readonly random: SeededRandom;
 }
 
-/** All of it ends when `ending` is disposed. The topic has a replica on each node. */
-export async function openStage(
-  { nodes: count = 3, isMixed = false, network, hasDisks = false, isOld = false }: StageOptions,
+/** Starts the cluster and creates the topic with a replica on every node. Disposing `cleanup` tears everything down. */
+export async function openTestbed(
+  { nodes: count = 3, isMixed = false, network, hasDisks = false, startsOnOldVersion = false }: TestbedOptions,
   kind: ProgramKind,
   random: SeededRandom,
-  ending: AsyncDisposableStack,
-): Promise<Stage> {
+  cleanup: AsyncDisposableStack,
+): Promise<Testbed> {
   const canPartition = network === "proxies";
-  if (canPartition && !existsSync(TCP_TABLE)) throw new CannotRun(`there is no ${TCP_TABLE}`);
-  const { path } = ending.use(await makeTemporaryDirectory());
+  if (canPartition && !existsSync(TCP_TABLE)) throw new CannotRun(`${TCP_TABLE} does not exist`);
+  const { path } = cleanup.use(await makeTemporaryDirectory());
   const other = kind === "deno" ? "bun" : "deno";
   const kinds = Array.from({ length: count }, (_, at): ProgramKind => isMixed && at === count - 1 ? other : kind);
   const disks: SmallDisk[] = [];
-  while (hasDisks && disks.length < count) disks.push(ending.use(await mountSmallDisk("ext4", DISK_MEBIBYTES)));
-  const machines = network === "machines" ? makeMachines(count, ending) : [];
+  while (hasDisks && disks.length < count) disks.push(cleanup.use(await mountSmallDisk("ext4", DISK_MEBIBYTES)));
+  const hosts = network === "machines" ? createNamespaces(count, cleanup) : [];
   const secretFile = join(path, "secret");
   const args = network === "machines" ? ["--secret-file", secretFile] : [];
   if (network === "machines") await writeFile(secretFile, await command("secret"), { mode: 0o600 });
-  const old = isOld ? { root: await checkOut(join(path, "old")), kind: kind === "binary" ? "bun" : kind } : {};
+  const old = startsOnOldVersion
+    ? { root: await checkOut(join(path, "old")), kind: kind === "binary" ? "bun" : kind }
+    : {};
   const nodes = kinds.map((_, at) => ({
-    ...machines[at],
+    ...hosts[at],
     ...old,
     ...(hasDisks ? { dataPath: disks[at]!.dataPath } : {}),
     ...(count === 1 ? { cluster: null } : {}),
   }));
-  const cluster = ending.use(await ClusterProcesses.start({ kinds, dataPath: path, canPartition, args, nodes }));
+  const cluster = cleanup.use(await ClusterProcesses.start({ kinds, dataPath: path, canPartition, args, nodes }));
   const first = ["-broker", cluster.addresses[0]!, ...args];
-  const made = await sentinel([
+  const created = await sentinel([
     ...`topics create ${TOPIC} -partitions ${PARTITIONS} -replicas ${count}`.split(" "),
     ...first,
   ]);
-  // A busy machine needs longer than the command waits. The clients wait for leaders.
-  assert.ok(made.code === 0 || made.errors.includes("timed_out"), made.errors);
+  // On a loaded host the command can time out before the partitions have leaders. The clients wait for leaders anyway.
+  assert.ok(created.code === 0 || created.errors.includes("timed_out"), created.errors);
   const secrets = network !== "machines" ? {} : {
     password: (await readSecretFile(currentPlatform().files, secretFile, adminPasswords))[0]!,
     token: (await command(`tokens create -write ${TOPIC} -days 1`, first)).trim(),
   };
-  const topic = ending.use(new RecordedTopic(TOPIC, PARTITIONS, cluster, random, secrets));
-  return { kind, cluster, topic, ways: canPartition ? cluster.proxies : waysOf(machines), disks, random };
+  const topic = cleanup.use(new RecordedTopic(TOPIC, PARTITIONS, cluster, random, secrets));
+  return { kind, cluster, topic, links: canPartition ? cluster.proxies : linksBetween(hosts), disks, random };
 }
 
-/** What an operator types after `sentinel`; it must go well. Returns what it prints. */
+/** Runs `sentinel` with the given arguments, asserts that it succeeds, and returns its standard output. */
 export async function command(line: string, more: readonly string[] = []): Promise<string> {
   const { code, out, errors } = await sentinel([...line.split(" "), ...more]);
   assert.equal(code, 0, `sentinel ${line}: ${out}${errors}`);

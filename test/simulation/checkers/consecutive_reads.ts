@@ -1,33 +1,37 @@
-/** I20, I25, I28: a read answers with the offsets from the one asked for on, none left out, none twice, none beyond the end. */
+/**
+ * Consecutive reads (I20, I25, I28): a fetch returns the records from the requested offset on, with no gaps, no
+ * duplicates and nothing beyond the high watermark.
+ */
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
 
 export const consecutiveReads: Checker = (observation) => {
   if (observation.kind !== "read") return;
-  const { partition, asked, records, next, highWatermark, before } = observation;
+  const { partition, requested: asked, records, next, highWatermark, before } = observation;
   const { isCompacted } = partition.topic;
   let expected = asked ?? records[0]?.offset ?? next;
   for (const record of records) {
-    // Compaction leaves gaps; it renumbers and reorders nothing.
+    // Compaction leaves gaps, but never renumbers or reorders records.
     if (isCompacted ? record.offset < expected : record.offset !== expected) {
-      throw new Violation("I20", `${partition.name}: offset ${record.offset} where ${expected} is due`);
+      throw new Violation("I20", `${partition.name}: expected offset ${expected}, got ${record.offset}`);
     }
     expected = record.offset + 1;
   }
   if (isCompacted ? next < expected : next !== expected) {
-    throw new Violation("I25", `${partition.name}: the next offset is ${next}, not ${expected}`);
+    throw new Violation("I25", `${partition.name}: expected next offset ${expected}, got ${next}`);
   }
   if (next > highWatermark) {
     throw new Violation(
       "I24",
-      `${partition.name}: offset ${next - 1} was read below a high watermark of ${highWatermark}`,
+      `${partition.name}: offset ${next - 1} was read although the high watermark is ${highWatermark}`,
     );
   }
-  // The answer's own log start may be newer than its records: a trim can come between the two.
+  // Use the log start offset known before the fetch. A trim during the fetch can move the returned one past the
+  // records.
   if (records.length > 0 && records[0]!.offset < before.logStart) {
     throw new Violation(
       "I26",
-      `${partition.name}: offset ${records[0]!.offset} was read below the log start ${before.logStart}`,
+      `${partition.name}: offset ${records[0]!.offset} was read although the log starts at ${before.logStart}`,
     );
   }
 };

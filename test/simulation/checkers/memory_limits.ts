@@ -1,29 +1,30 @@
 /**
- * I47, after every event: what the broker holds of one connection stays within its bounds, however much the peer sends
- * and however little it takes. One frame is always taken, and requests that are in work may be answered all the same.
+ * Memory limits (I47), checked after every event: the broker's buffers for one connection stay bounded, however much
+ * the peer sends and however slowly it reads. The limit may be exceeded by one request frame and by the responses to
+ * in-flight requests.
  */
 import { Violation } from "../observation.ts";
 
-export interface HeldConnection {
+export interface ConnectionUsage {
   readonly requestsInFlight: number;
   readonly heldBytes: number;
 }
 
-export interface HeldBounds {
+export interface MemoryLimits {
   readonly connectionRequestsInFlightMax: number;
   readonly connectionBytesMax: number;
 }
 
-/** The largest frame and the largest answer of a run: a read of 1 MB with one batch more than was asked for. */
+/** The largest request or response in a run: a 1 MB fetch plus one batch beyond the requested size. */
 export const MESSAGE_BYTES_MAX = 2_100_000;
 
-export function checkBytesHeld({ requestsInFlight, heldBytes }: HeldConnection, bounds: HeldBounds): void {
-  const { connectionRequestsInFlightMax, connectionBytesMax } = bounds;
+export function checkMemoryLimits({ requestsInFlight, heldBytes }: ConnectionUsage, limits: MemoryLimits): void {
+  const { connectionRequestsInFlightMax, connectionBytesMax } = limits;
   if (requestsInFlight > connectionRequestsInFlightMax) {
-    throw new Violation("I47", `${requestsInFlight} requests in work; the limit is ${connectionRequestsInFlightMax}`);
+    throw new Violation("I47", `${requestsInFlight} requests are in flight, limit ${connectionRequestsInFlightMax}`);
   }
   const bytesMax = connectionBytesMax + (1 + connectionRequestsInFlightMax) * MESSAGE_BYTES_MAX;
   if (heldBytes < 0 || heldBytes > bytesMax) {
-    throw new Violation("I47", `${heldBytes} bytes held; the limit and what is in work make ${bytesMax}`);
+    throw new Violation("I47", `${heldBytes} bytes are buffered, limit ${bytesMax} including in-flight requests`);
   }
 }

@@ -1,31 +1,31 @@
-/** I18, I43: what was acknowledged is there at its offset, until retention or a trim has passed it. */
+/** No acknowledged loss (I18, I43): an acknowledged record stays at its offset until retention or a trim removes it. */
 import type { PartitionModel } from "../model.ts";
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
 
-export const acknowledgedKept: Checker = (observation) => {
+export const noAckedLoss: Checker = (observation) => {
   const { partition } = observation;
   if (observation.kind === "acknowledged") {
     for (let at = 0; at < observation.records.length; at++) partition.acked.add(observation.first + at);
     return;
   }
   if (observation.kind === "read") {
-    // What a compacted topic must hold is `newest_per_key`'s to say.
+    // `newestPerKey` checks compacted topics.
     if (partition.topic.isCompacted) return;
     checkRange(
       partition,
-      observation.asked ?? observation.next,
+      observation.requested ?? observation.next,
       observation.next,
       new Set(observation.records.map((record) => record.offset)),
     );
     return;
   }
-  if (observation.kind !== "whole" || partition.isDamaged) return;
+  if (observation.kind !== "final" || partition.isCorrupt) return;
   for (const offset of partition.acked) {
-    if (offset < observation.logStart || offset < observation.end || partition.optional.has(offset)) continue;
+    if (offset < observation.logStart || offset < observation.end || partition.maybeLost.has(offset)) continue;
     throw new Violation(
       "I18",
-      `${partition.name}: offset ${offset} was acknowledged, and the log ends at ${observation.end}`,
+      `${partition.name}: offset ${offset} was acknowledged, but the log ends at ${observation.end}`,
     );
   }
 };
@@ -33,7 +33,7 @@ export const acknowledgedKept: Checker = (observation) => {
 function checkRange(partition: PartitionModel, from: number, next: number, offsets: ReadonlySet<number>): void {
   for (let offset = from; offset < next; offset++) {
     if (partition.acked.has(offset) && !offsets.has(offset)) {
-      throw new Violation("I18", `${partition.name}: offset ${offset} was acknowledged, and a read passes over it`);
+      throw new Violation("I18", `${partition.name}: offset ${offset} was acknowledged, but a read skipped it`);
     }
   }
 }

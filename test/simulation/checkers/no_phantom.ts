@@ -1,4 +1,7 @@
-/** I23, I36: what is read was sent, to this place, with these bytes, and was not refused. */
+/**
+ * No phantom records (I23, I36): every record that is read was sent to this partition with these bytes, and was not
+ * rejected.
+ */
 import { digestOf } from "../model.ts";
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
@@ -9,13 +12,13 @@ export const noPhantom: Checker = (observation, model) => {
   for (const record of observation.records) {
     const sent = model.sentRecordOf(record);
     const where = `${partition.name} offset ${record.offset}`;
-    if (sent === undefined) throw new Violation("I23", `${where} holds a record that nobody sent`);
+    if (sent === undefined) throw new Violation("I23", `${where} holds a record that was never sent`);
     if (sent.digest !== digestOf(record, record.timestamp)) {
-      throw new Violation("I36", `${where} holds record ${sent.id} with other bytes than were sent`);
+      throw new Violation("I36", `${where} holds record ${sent.id} with modified contents`);
     }
     if (sent.topicName !== partition.topic.name || sent.partition !== partition.partition) {
-      throw new Violation("I23", `${where} holds record ${sent.id}, which went to ${sent.topicName}-${sent.partition}`);
+      throw new Violation("I23", `${where} holds record ${sent.id}, sent to ${sent.topicName}-${sent.partition}`);
     }
-    if (sent.outcome === "refused") throw new Violation("I23", `${where} holds record ${sent.id}, which was refused`);
+    if (sent.outcome === "rejected") throw new Violation("I23", `${where} holds record ${sent.id}, which was rejected`);
   }
 };

@@ -1,40 +1,43 @@
-/** I19: one offset, one record, for all readers and for all time. I21 for clients that never repeat: one record, one offset. */
+/**
+ * One record per offset (I19): all readers always see the same record at an offset. No duplicates (I21): a record has
+ * only one offset.
+ */
 import type { PartitionModel, SentRecord } from "../model.ts";
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
 
 export const oneRecordPerOffset: Checker = (observation, model) => {
   if (observation.kind === "acknowledged") {
-    observation.records.forEach((sent, at) => place(observation.partition, observation.first + at, sent));
+    observation.records.forEach((sent, at) => recordOffset(observation.partition, observation.first + at, sent));
   } else if (observation.kind === "read" || observation.kind === "lookup") {
     for (const record of observation.records) {
       const sent = model.sentRecordOf(record);
-      if (sent !== undefined) place(observation.partition, record.offset, sent);
+      if (sent !== undefined) recordOffset(observation.partition, record.offset, sent);
     }
   }
 };
 
-function place(partition: PartitionModel, offset: number, sent: SentRecord): void {
+function recordOffset(partition: PartitionModel, offset: number, sent: SentRecord): void {
   const known = partition.known.get(offset);
   if (known === sent) {
-    partition.optional.delete(offset);
+    partition.maybeLost.delete(offset);
     return;
   }
   if (known !== undefined) {
-    if (!partition.optional.has(offset)) {
+    if (!partition.maybeLost.has(offset)) {
       throw new Violation(
         "I19",
-        `${partition.name} offset ${offset} was record ${known.id} and is record ${sent.id} now`,
+        `${partition.name} offset ${offset} changed from record ${known.id} to record ${sent.id}`,
       );
     }
-    // A power loss took it, and then everything behind it too.
-    for (const later of [...partition.optional]) if (later >= offset) partition.forget(later);
+    // A power loss removed the old record, and therefore all later records too.
+    for (const later of [...partition.maybeLost]) if (later >= offset) partition.forget(later);
   }
-  const elsewhere = partition.offsetOf.get(sent);
-  if (elsewhere !== undefined) {
+  const otherOffset = partition.offsetOf.get(sent);
+  if (otherOffset !== undefined) {
     throw new Violation(
       "I21",
-      `${partition.name} has record ${sent.id} at offset ${elsewhere} and at offset ${offset}`,
+      `${partition.name} has record ${sent.id} at offset ${otherOffset} and at offset ${offset}`,
     );
   }
   partition.known.set(offset, sent);

@@ -1,4 +1,4 @@
-/** I22: of what one connection sent to one partition, the earlier has the smaller offset. */
+/** Send order (I22): records that one connection sends to one partition get offsets in send order. */
 import type { SentRecord } from "../model.ts";
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
@@ -6,7 +6,7 @@ import { Violation } from "../observation.ts";
 export const sendOrder: Checker = (observation, model) => {
   if (observation.kind !== "read") return;
   const { partition, records } = observation;
-  /** The newest of each connection: offsets rise within a read, so orders must. */
+  /** The latest record of each connection. Offsets increase within a read, so `order` must increase too. */
   const newest = new Map<string, SentRecord>();
   for (const record of records) {
     const sent = model.sentRecordOf(record);
@@ -15,7 +15,7 @@ export const sendOrder: Checker = (observation, model) => {
     if (before !== undefined && before.order >= sent.order) {
       throw new Violation(
         "I22",
-        `${partition.name}: record ${sent.id} stands behind record ${before.id}, which was sent later`,
+        `${partition.name}: record ${sent.id} is stored after record ${before.id}, which was sent later`,
       );
     }
     newest.set(sent.session, sent);

@@ -1,4 +1,7 @@
-/** I24, I26: high watermark and log start never go back, and the log start moves only where somebody may move it. */
+/**
+ * Monotonic watermarks (I24, I26): the high watermark and the log start offset never decrease, and only a trim or
+ * retention advances the log start offset.
+ */
 import type { PartitionModel } from "../model.ts";
 import type { Checker } from "../observation.ts";
 import { Violation } from "../observation.ts";
@@ -8,7 +11,7 @@ export const watermarks: Checker = (observation) => {
   switch (observation.kind) {
     case "acknowledged": {
       const end = observation.first + observation.records.length;
-      if (observation.isStrict) partition.strictEnd = Math.max(partition.strictEnd, end);
+      if (observation.isDurable) partition.durableEnd = Math.max(partition.durableEnd, end);
       return;
     }
     case "read": {
@@ -16,36 +19,36 @@ export const watermarks: Checker = (observation) => {
       if (highWatermark < Math.min(before.highWatermark, partition.highWatermark)) {
         throw new Violation(
           "I24",
-          `${partition.name}: the high watermark was ${before.highWatermark} and is ${highWatermark}`,
+          `${partition.name}: the high watermark decreased from ${before.highWatermark} to ${highWatermark}`,
         );
       }
       moveLogStart(partition, logStart, before.logStart, highWatermark);
       partition.highWatermark = Math.max(partition.highWatermark, highWatermark);
-      if (partition.topic.isAlwaysFsync) partition.strictEnd = Math.max(partition.strictEnd, highWatermark);
+      if (partition.topic.isAlwaysFsync) partition.durableEnd = Math.max(partition.durableEnd, highWatermark);
       return;
     }
     case "out-of-range": {
-      const { asked, earliest, tail, before } = observation;
+      const { requested: asked, earliest, tail, before } = observation;
       if (asked >= earliest && asked <= tail) {
         throw new Violation(
           "I25",
-          `${partition.name}: offset ${asked} was refused although it holds ${earliest} to ${tail}`,
+          `${partition.name}: offset ${asked} was rejected as out of range, but the log spans ${earliest} to ${tail}`,
         );
       }
       if (asked > tail && asked <= before.strictEnd) {
         throw new Violation(
           "I18",
-          `${partition.name} ends at ${tail}, and everything below ${before.strictEnd} was to last`,
+          `${partition.name} ends at ${tail}, but offsets below ${before.strictEnd} were durable`,
         );
       }
       moveLogStart(partition, earliest, 0, tail);
       return;
     }
-    case "whole":
-      if (observation.end < partition.strictEnd && !partition.isDamaged) {
+    case "final":
+      if (observation.end < partition.durableEnd && !partition.isCorrupt) {
         throw new Violation(
           "I18",
-          `${partition.name} ends at ${observation.end}, and everything below ${partition.strictEnd} was to last`,
+          `${partition.name} ends at ${observation.end}, but offsets below ${partition.durableEnd} were durable`,
         );
       }
       return;
@@ -54,7 +57,7 @@ export const watermarks: Checker = (observation) => {
 
 function moveLogStart(partition: PartitionModel, logStart: number, before: number, highWatermark: number): void {
   if (logStart < before) {
-    throw new Violation("I26", `${partition.name}: the log start was ${before} and is ${logStart}`);
+    throw new Violation("I26", `${partition.name}: the log start offset decreased from ${before} to ${logStart}`);
   }
   if (logStart > highWatermark) {
     throw new Violation(
@@ -62,10 +65,10 @@ function moveLogStart(partition: PartitionModel, logStart: number, before: numbe
       `${partition.name}: the log starts at ${logStart}, above the high watermark ${highWatermark}`,
     );
   }
-  if (logStart > partition.trimAskedMax && !partition.topic.isRetained) {
+  if (logStart > partition.trimRequestedMax && !partition.topic.hasRetention) {
     throw new Violation(
       "I26",
-      `${partition.name}: the log starts at ${logStart}, and nobody trimmed beyond ${partition.trimAskedMax}`,
+      `${partition.name}: the log starts at ${logStart}, but the highest requested trim is ${partition.trimRequestedMax}`,
     );
   }
   partition.logStart = Math.max(partition.logStart, logStart);

@@ -1,4 +1,4 @@
-/** What one client does: it writes to some partitions and reads some, one after another. */
+/** A simulated cluster client. It produces to and reads from random partitions, one operation at a time. */
 import { ClusterClient } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import type { PartitionHistory } from "./history.ts";
@@ -16,11 +16,11 @@ export class ClusterActor {
 
   async run(): Promise<void> {
     const { world, random, name } = this.#client;
-    for (let turn = 0; !world.isEnding; turn++) {
+    for (let step = 0; !world.isEnding; step++) {
       await world.sleep(random.below(2 * world.configuration.thinkMs + 1));
       const partition = random.pick(random.pick(world.topics).partitions);
       const writes = random.chance(2, 3);
-      if (!world.decides(`${name} ${turn}`, `${writes ? "writes to" : "reads"} ${partition.name}`)) continue;
+      if (!world.decides(`${name} ${step}`, `${writes ? "writes to" : "reads"} ${partition.name}`)) continue;
       if (writes) await this.#write(partition);
       else await this.#read(partition);
     }
@@ -29,7 +29,7 @@ export class ClusterActor {
   async #write(partition: PartitionHistory): Promise<void> {
     const producer = this.producers.get(partition) ?? new SequencedProducer(this.#client, partition);
     this.producers.set(partition, producer);
-    producer.make();
+    producer.createBatches();
     await producer.send();
   }
 

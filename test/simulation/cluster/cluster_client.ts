@@ -1,15 +1,14 @@
-/** A client that knows all nodes, and asks the next one whenever it is not content with an answer. */
+/** A simulated client that knows all nodes and tries the next one after a failed request. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import type { NodeHost } from "./node_host.ts";
 
-/** How long a client waits for an answer. */
 const REQUEST_TIMEOUT_MS = 5_000;
 
-/** Nobody knows what became of the request. */
-export class NoAnswer extends Error {
+/** The client received no response, so the outcome of the request is unknown. */
+export class NoResponse extends Error {
   override readonly name = "NoAnswer";
 }
 
@@ -17,7 +16,10 @@ export class ClusterClient {
   readonly name: string;
   readonly world: ClusterWorld;
   readonly random: SimulatedRandom;
-  /** As over HTTP: the node asks the leader where it does not lead itself. Else as Kafka's clients, who ask the leader. */
+  /**
+   * If true, a node forwards requests to the leader, as for HTTP clients. Otherwise the client must find the leader, as
+   * Kafka clients do.
+   */
   readonly #isRouted: boolean;
 
   constructor(world: ClusterWorld, name: string, isRouted?: boolean) {
@@ -27,65 +29,70 @@ export class ClusterClient {
     this.#isRouted = isRouted ?? this.random.chance(1, 2);
   }
 
-  /** Asks one node. Fails with what it refuses, or with `NoAnswer`. */
-  async call<Answer>(host: NodeHost, work: (broker: BrokerApi) => Promise<Answer>): Promise<Answer> {
-    const [answer] = await this.callInOrder(host, [work]);
-    return await answer!;
+  /** Sends a request to one node. Throws the node's error, or `NoResponse`. */
+  async call<Result>(host: NodeHost, work: (broker: BrokerApi) => Promise<Result>): Promise<Result> {
+    const [response] = await this.callInOrder(host, [work]);
+    return await response!;
   }
 
-  /** Several requests over one connection: they arrive in their order, all of them or none. Each has its own answer. */
-  async callInOrder<Answer>(
+  /**
+   * Sends several requests over one connection. Either all of them arrive, in order, or none does. Each gets its own
+   * response.
+   */
+  async callInOrder<Result>(
     host: NodeHost,
-    requests: readonly ((broker: BrokerApi) => Promise<Answer>)[],
-  ): Promise<Promise<Answer>[]> {
+    requests: readonly ((broker: BrokerApi) => Promise<Result>)[],
+  ): Promise<Promise<Result>[]> {
     const { world } = this;
     const endMs = world.scheduler.nowUs / 1_000 + REQUEST_TIMEOUT_MS;
     await world.sleep(world.networks.delayUs() / 1_000);
     const { broker, process } = host;
     const isLost = world.networks.isBlocked(this.name, host.name);
     return requests.map((work) => {
-      if (isLost) return this.#lose(`${host.name} cannot be reached`, endMs);
-      if (broker === null || process === null) return this.#lose(`${host.name} is not up`);
+      if (isLost) return this.#lose(`${host.name} is unreachable`, endMs);
+      if (broker === null || process === null) return this.#lose(`${host.name} is down`);
       const api = this.#isRouted ? broker.routed : broker;
-      const { events: gate, disk } = process;
-      // A stopped process reads it when it goes on.
-      const answer = gate.isStopped ? new Promise<void>((go) => gate.sleep(go)).then(() => work(api)) : work(api);
-      return this.#responseOf(host, settled(answer), disk.halted, endMs);
+      const { events, disk } = process;
+      // A paused process reads the request when it resumes.
+      const response = events.isStopped
+        ? new Promise<void>((resume) => events.sleep(resume)).then(() => work(api))
+        : work(api);
+      return this.#responseOf(host, settled(response), disk.halted, endMs);
     });
   }
 
-  async #responseOf<Answer>(
+  async #responseOf<Result>(
     host: NodeHost,
-    work: Promise<Outcome<Answer>>,
+    work: Promise<Outcome<Result>>,
     halted: Promise<void>,
     endMs: number,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const { world, random } = this;
     const outcome = await Promise.race([
       work,
-      halted.then(() => "has died" as const),
-      world.sleep(REQUEST_TIMEOUT_MS).then(() => "does not answer" as const),
+      halted.then(() => "crashed" as const),
+      world.sleep(REQUEST_TIMEOUT_MS).then(() => "did not respond" as const),
     ]);
     if (typeof outcome === "string") return await this.#lose(`${host.name} ${outcome}`);
     await world.sleep(world.networks.delayUs() / 1_000);
-    if (world.networks.isBlocked(host.name, this.name)) return await this.#lose(`${host.name} does not answer`, endMs);
-    if (random.chance(1, world.configuration.lostAnswerOneIn)) {
+    if (world.networks.isBlocked(host.name, this.name)) return await this.#lose(`${host.name} did not respond`, endMs);
+    if (random.chance(1, world.configuration.lostResponseOneIn)) {
       return await this.#lose(`the connection to ${host.name} was lost`);
     }
     if (outcome.isOk) return outcome.value;
     const { thrown } = outcome;
     if (thrown instanceof SentinelError && thrown.code === "internal") {
-      world.violate("I48", `${host.name} has a bug: ${thrown.stack}`);
+      world.violate("I48", `internal error on ${host.name}: ${thrown.stack}`);
     }
     throw thrown;
   }
 
-  /** No answer comes; the client waits for it until `endMs`. */
+  /** Simulates a lost request or response: waits until `endMs`, then throws `NoResponse`. */
   async #lose(reason: string, endMs = 0): Promise<never> {
     const { world } = this;
     await world.sleep(Math.max(0, endMs - world.scheduler.nowUs / 1_000));
-    world.probes.sometimes("a request got no answer");
-    throw new NoAnswer(reason);
+    world.probes.sometimes("a request got no response");
+    throw new NoResponse(reason);
   }
 }
 
@@ -102,7 +109,9 @@ async function settled<Value>(work: Promise<Value>): Promise<Outcome<Value>> {
   }
 }
 
-/** The nodes in turn: the one that was good last time, then the others. */
+/**
+ * Selects the node to contact. It stays on one node until a request fails, then moves to the next in round-robin order.
+ */
 export class LeaderSearch {
   readonly #hosts: readonly NodeHost[];
   #at: number;

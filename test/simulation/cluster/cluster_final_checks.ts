@@ -1,6 +1,7 @@
 /**
- * The end of a run: all faults stop, and everything must be well again within a bound. What was sent is acknowledged, and
- * everything is read, once from whoever leads, and then again while each node in turn is stopped.
+ * The final phase of a cluster run. All faults stop, and the cluster must recover within a time limit. Every pending
+ * batch must be acknowledged. All records are then read from the leaders, and read again while each node in turn is
+ * stopped.
  */
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LSM_DIRECTORY } from "../../../src/cluster/shared_lsm_store.ts";
@@ -22,14 +23,14 @@ export async function finishCluster(
   committers: readonly GroupCommitter[],
 ): Promise<void> {
   world.revive();
-  await world.within("not all nodes are up", () => world.hosts.every(({ broker }) => broker?.isReady === true));
+  await world.eventually("not all nodes are up", () => world.hosts.every(({ broker }) => broker?.isReady === true));
   if (world.victim !== null) await exposeCorruption(world, world.victim);
   for (const actor of actors) {
     for (const producer of actor.producers.values()) {
       if (!world.topics.some(({ topicId }) => topicId === producer.partition.topicId)) continue;
-      producer.make();
-      await world.within(
-        () => `${producer.partition.name} does not take records: ${producer.lastFailure}`,
+      producer.createBatches();
+      await world.eventually(
+        () => `${producer.partition.name} does not accept records: ${producer.lastFailure}`,
         async () => {
           await producer.send();
           return producer.isDone;
@@ -43,15 +44,18 @@ export async function finishCluster(
     }
   }
   for (const committer of committers) {
-    await world.within(() => `a group has no position: ${committer.lastFailure}`, () => committer.look());
+    await world.eventually(
+      () => `a group's committed offset cannot be fetched: ${committer.lastFailure}`,
+      () => committer.fetchOffset(),
+    );
   }
-  await world.within(
-    "a move does not end",
+  await world.eventually(
+    "a reassignment does not complete",
     () => world.hosts.every(({ broker }) => broker!.placement.moves().length === 0),
   );
   // A node that was partitioned from the others stays ready while it catches up.
-  await world.within(
-    "the nodes know different metadata",
+  await world.eventually(
+    "the nodes' metadata does not converge",
     () => new Set(world.hosts.map(({ broker }) => broker!.metadataOffset)).size === 1,
   );
   await compareLogs(world);
@@ -62,23 +66,26 @@ export async function finishCluster(
     await host.stop();
     await readEverything(world, client, 3);
     host.start();
-    await world.within(`${host.name} does not come back`, () => host.broker?.isReady === true);
+    await world.eventually(`${host.name} does not become ready after a restart`, () => host.broker?.isReady === true);
   }
 }
 
-/** Has the host read all of its files, until that finds nothing. The cluster must repair whatever is found. */
+/**
+ * Makes the host read all of its files until it finds no more corruption. The cluster must repair everything that it
+ * finds.
+ */
 async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<void> {
-  // After a restart nothing is cached.
+  // Restart to clear all caches.
   host.kill();
   host.start();
   let problems: unknown = null;
-  await world.within(() => `${host.name} is not repaired: ${JSON.stringify(problems)}`, async () => {
+  await world.eventually(() => `${host.name} is not repaired: ${JSON.stringify(problems)}`, async () => {
     const { broker } = host;
     if (broker?.isReady !== true) return false;
     const logs = [...host.logs.values()];
     for (const log of logs) await readAll(log).catch(() => {});
     const { scrubPasses } = broker.counters;
-    await world.within("the scrubber does not run", () => broker.counters.scrubPasses >= scrubPasses + 2);
+    await world.eventually("the scrubber does not run", () => broker.counters.scrubPasses >= scrubPasses + 2);
     const { troubles } = await broker.placement.status();
     problems = troubles;
     return troubles.length === 0 && logs.every((log) => [...host.logs.values()].includes(log));
@@ -102,25 +109,25 @@ async function compareLogs({ hosts }: ClusterWorld): Promise<void> {
   }
 }
 
-/** Of all partitions that have at least so many replicas. */
+/** Reads every partition that has at least `replicasMin` replicas. */
 async function readEverything(world: ClusterWorld, client: ClusterClient, replicasMin: number): Promise<void> {
   const broker = world.hosts.find(({ broker }) => broker !== null)!.broker!;
   for (const { partitions } of world.topics) {
     for (const partition of partitions) {
-      // A move that was asked for long ago may begin only now.
+      // A reassignment that was requested much earlier may start only now.
       const { topic, partition: at } = partition;
       const hasTooFew = () =>
         (broker.placement.moves().find((move) => move.topic === topic && move.partition === at)?.nodes ??
           broker.describeTopic(topic)!.partitions[at]!.replicas).length < replicasMin;
       const reader = new PartitionReader(client, partition);
-      await world.within(() => `${partition.name} cannot be read: ${reader.lastFailure}`, async () => {
+      await world.eventually(() => `${partition.name} cannot be read: ${reader.lastFailure}`, async () => {
         if (hasTooFew()) return true;
-        const answer = await reader.read(0, 1_000_000);
-        return answer !== null && reader.next >= answer.highWatermark;
+        const response = await reader.read(0, 1_000_000);
+        return response !== null && reader.next >= response.highWatermark;
       });
       const last = Math.max(-1, ...partition.acknowledged);
       if (reader.next <= last && !hasTooFew()) {
-        world.violate("I18", `${partition.name} ends at ${reader.next}, and offset ${last} was acknowledged`);
+        world.violate("I18", `${partition.name} ends at ${reader.next}, but offset ${last} was acknowledged`);
       }
     }
   }

@@ -1,6 +1,6 @@
 import type { PartitionHistory } from "./history.ts";
 
-/** The records of one batch, in order, have the offsets from `first` on. */
+/** An acknowledged batch. Its records have consecutive offsets starting at `first`. */
 export interface AcknowledgedBatch {
   readonly kind: "acknowledged";
   readonly partition: PartitionHistory;
@@ -9,7 +9,7 @@ export interface AcknowledgedBatch {
 }
 
 /** A node responded that the offsets [from, next) hold these records; the others hold Raft control batches. */
-export interface ReadPart {
+export interface FetchedRange {
   readonly kind: "read";
   readonly partition: PartitionHistory;
   readonly node: string;
@@ -19,4 +19,4 @@ export interface ReadPart {
   readonly highWatermark: number;
 }
 
-export type ClusterObservation = AcknowledgedBatch | ReadPart;
+export type ClusterObservation = AcknowledgedBatch | FetchedRange;

@@ -1,4 +1,4 @@
-/** The simulation of clusters itself: the same seed is the same run, and what it is there to find it finds. */
+/** Verifies that the cluster simulation is deterministic and detects an injected bug. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
@@ -10,7 +10,7 @@ import { scriptOf } from "../script.ts";
 const run = (seed: number, scenario = "cluster") =>
   runScript(scriptOf(seed, scenario), immediateMacrotask, new StrayFailures());
 
-test("three simulated nodes keep what they acknowledge, and a seed is always the same run", async () => {
+test("cluster simulation keeps acknowledged records on three nodes and is deterministic", async () => {
   const first = await run(SHORT_SEED);
   assert.equal(first.violation, null);
   assert.ok(first.probes.fired.has("a record was acknowledged"));
@@ -19,7 +19,7 @@ test("three simulated nodes keep what they acknowledge, and a seed is always the
 
 const SHORT_SEED = 5;
 
-/** The first violation of some seeds. */
+/** Runs the seeds from 1 to `seeds` and returns the message of the first violation. */
 async function findViolation(seeds: number): Promise<string> {
   for (let seed = 1; seed <= seeds; seed += 1) {
     const { violation } = await run(seed, "cluster-power");
@@ -28,7 +28,7 @@ async function findViolation(seeds: number): Promise<string> {
   return "nothing";
 }
 
-deepTest("mutant: replicas that count what is not synced are found", async () => {
+deepTest("cluster simulation detects a mutant whose replicas treat unsynced records as durable", async () => {
   const durable = Object.getOwnPropertyDescriptor(ReplicatedLog.prototype, "durableOffset")!;
   Object.defineProperty(ReplicatedLog.prototype, "durableOffset", {
     configurable: true,

@@ -1,4 +1,4 @@
-/** The configuration that a seed draws first for a run of a whole cluster. */
+/** The swarm configuration of a cluster run, drawn from the seed before anything else. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
@@ -7,7 +7,7 @@ import { CLUSTER_FAULTS } from "./cluster_faults.ts";
 
 export interface ClusterConfiguration extends HostsConfiguration {
   readonly nodes: number;
-  /** Virtual time of clients and faults, before everything heals. */
+  /** Virtual time during which clients and faults are active, before all faults are healed. */
   readonly durationMs: number;
   readonly clients: number;
   readonly topics: number;
@@ -15,21 +15,21 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly thinkMs: number;
   readonly segmentBytes: number;
   readonly engine: StorageEngine;
-  /** One of so many answers to clients is lost with its connection. */
-  readonly lostAnswerOneIn: number;
-  /** Faults begin before the nodes have found each other. */
+  /** One in this many responses to clients is lost because the connection drops. */
+  readonly lostResponseOneIn: number;
+  /** Whether faults start before the cluster has formed. */
   readonly hasEarlyFaults: boolean;
-  /** One of so many steps of the administrator deletes a topic; 0: none does, and no topic is made later. */
+  /** One in this many admin steps deletes a topic. With 0, no topic is deleted or created after setup. */
   readonly deleteOneIn: number;
-  /** Groups whose positions are committed. */
+  /** The number of memberless consumer groups that commit offsets. */
   readonly groups: number;
-  /** Of one more group, which they join and leave. */
+  /** The number of members that join and leave one additional consumer group. */
   readonly groupMembers: number;
-  /** Users get rights and lose them. */
+  /** Whether users are granted access that is later revoked. */
   readonly hasUsers?: boolean;
 }
 
-/** What a named scenario fixes. `cluster` fixes nothing. */
+/** The settings that each named scenario overrides. `cluster` overrides none. */
 export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfiguration>>> = {
   cluster: {},
   "cluster-five": { nodes: 5 },
@@ -41,8 +41,11 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
   "cluster-calm": { faults: [] },
   "cluster-power": {
-    ...{ faults: ["power", "power of all", "power of all"], faultEveryMs: 1_500, hasEarlyFaults: false, thinkMs: 40 },
-    // Most of the time something is not synced yet.
+    faults: ["power", "power of all", "power of all"],
+    faultEveryMs: 1_500,
+    hasEarlyFaults: false,
+    thinkMs: 40,
+    // Syncs are slow, so there is almost always unsynced data.
     diskTiming: { cachedUs: 50, syncUs: 100_000, stallOneIn: 1_000, stallUs: 0 },
   },
 };
@@ -51,7 +54,7 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
   const thinkMs = random.pick([40, 100, 250]);
   const drawn: ClusterConfiguration = {
     nodes: 3,
-    // Busy runs are short ones: all cost about the same.
+    // Busier runs are shorter, so that all runs cost about the same.
     durationMs: 8_000 + 50 * thinkMs,
     clients: random.between(1, 3),
     topics: random.between(1, 2),
@@ -59,14 +62,14 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     thinkMs,
     segmentBytes: random.pick([4_000, 20_000, 1_000_000]),
     engine: random.pick(["log", "log", "lsm"]),
-    lostAnswerOneIn: random.pick([20, 1_000]),
+    lostResponseOneIn: random.pick([20, 1_000]),
     ...drawHosts(random, Object.keys(CLUSTER_FAULTS)),
     hasEarlyFaults: random.chance(1, 4),
     deleteOneIn: random.pick([0, 2, 4]),
     groups: random.pick([0, 1]),
     groupMembers: random.pick([0, 2]),
   };
-  // With tiered storage, the last phase restores a new cluster from nothing.
+  // No corruption with tiered storage, because its last phase restores a new cluster from empty disks.
   const corruption = scenario === "bucket" ? [] : drawCorruption(random);
   return { ...drawn, faults: [...drawn.faults, ...corruption], ...CLUSTER_SCENARIOS[scenario] };
 }

@@ -1,4 +1,4 @@
-/** A world of several hosts, each with a disk of its own and a node of one cluster, and clients that know all of them. */
+/** The cluster world: several hosts, each with its own disk and one node, and clients that know all nodes. */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { Probes } from "../probes.ts";
@@ -6,35 +6,35 @@ import type { Script } from "../script.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
 import { CLUSTER_PROBES } from "./cluster_probes.ts";
 import { type ClusterConfiguration, drawCluster } from "./cluster_swarm.ts";
-import { EqualTables } from "./checkers/metadata_convergence.ts";
+import { MetadataConvergence } from "./checkers/metadata_convergence.ts";
 import { Membership } from "./checkers/membership.ts";
-import { ReplicaLives } from "./checkers/replica_lifecycle.ts";
+import { ReplicaLifecycle } from "./checkers/replica_lifecycle.ts";
 import { NodeHost } from "./node_host.ts";
 import type { ClusterObservation } from "./cluster_observation.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
 import { nothingMissing } from "./checkers/nothing_missing.ts";
-import { playCluster } from "./run_cluster.ts";
+import { runCluster } from "./run_cluster.ts";
 import type { TopicHistory } from "./history.ts";
 
 const CHECKERS = [oneRecordPerOffset, nothingMissing] as const;
 
-/** How often the nodes are held against each other. */
-const LOOK_US = 100_000;
+/** How often the metadata of the nodes is compared. */
+const CHECK_INTERVAL_US = 100_000;
 
 export class ClusterWorld extends HostsRun {
   readonly configuration: ClusterConfiguration;
   readonly probes = new Probes(CLUSTER_PROBES);
   readonly hosts: readonly NodeHost[];
-  /** Those that clients use now. */
+  /** The topics that clients currently use. */
   readonly topics: TopicHistory[] = [];
-  /** Settings that every topic gets. */
+  /** Config entries applied to every topic. */
   readonly topicConfig: Readonly<Record<string, string>> = {};
   /** The host whose files are corrupted in this run. */
   victim: NodeHost | null = null;
-  lives = new ReplicaLives();
+  replicaLifecycle = new ReplicaLifecycle();
   membership = new Membership();
-  readonly #tables = new EqualTables();
-  #nextLookUs = 0;
+  readonly #convergence = new MetadataConvergence();
+  #nextCheckUs = 0;
 
   constructor(script: Script) {
     const random = new SimulatedRandom(script.seed).stream(script.scenario);
@@ -45,8 +45,8 @@ export class ClusterWorld extends HostsRun {
     this.hosts = names.map((name) => new NodeHost(this, name, names));
   }
 
-  async play(): Promise<void> {
-    await playCluster(this);
+  async run(): Promise<void> {
+    await runCluster(this);
     this.isDone = true;
   }
 
@@ -58,23 +58,23 @@ export class ClusterWorld extends HostsRun {
     return broker.close();
   }
 
-  look(): void {
+  checkInvariants(): void {
     const { scheduler, hosts, probes } = this;
-    if (scheduler.nowUs < this.#nextLookUs) return;
-    this.#nextLookUs = scheduler.nowUs + LOOK_US;
+    if (scheduler.nowUs < this.#nextCheckUs) return;
+    this.#nextCheckUs = scheduler.nowUs + CHECK_INTERVAL_US;
     for (const { name, broker } of hosts) {
       if (broker === null) continue;
-      const isEqual = this.#tables.look(name, broker.metadataOffset, topicsOf(broker));
-      probes.sometimes("two nodes had equal tables", isEqual);
+      const isEqual = this.#convergence.observe(name, broker.metadataOffset, topicsOf(broker));
+      probes.sometimes("two nodes had equal metadata", isEqual);
     }
   }
 
-  /** The ids that the running nodes know for a topic's name; null where there is no such topic. */
+  /** Returns the topic id that each running node has for this name, or null for a node that has no such topic. */
   idsOf(topic: string): (string | null)[] {
     return this.hosts.flatMap(({ broker }) => broker === null ? [] : [broker.describeTopic(topic)?.topicId ?? null]);
   }
 
-  isKnownToMost(topic: string, topicId: string | null): boolean {
+  isKnownToMajority(topic: string, topicId: string | null): boolean {
     return 2 * this.idsOf(topic).filter((id) => id === topicId).length > this.hosts.length;
   }
 
@@ -87,7 +87,7 @@ export class ClusterWorld extends HostsRun {
   }
 }
 
-/** All that a node knows of topics, as text. */
+/** Serializes a node's topic metadata for comparison. */
 function topicsOf(broker: Broker): string {
   return broker.topicNames({ withInternal: true }).map((name) => {
     const { topicId, config, partitions } = broker.describeTopic(name)!;

@@ -1,81 +1,83 @@
-/** Commits the positions of a group that has no members, each one further, and looks at what is committed. */
+/** Commits increasing offsets for a consumer group without members, and fetches the committed offset. */
 import { type ErrorCode, SentinelError } from "../../../src/base/errors.ts";
-import { GroupPosition } from "./checkers/committed_offsets.ts";
+import { CommittedOffsetChecker } from "./checkers/committed_offsets.ts";
 import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { failureOf } from "./sequenced_producer.ts";
 
-const NOBODY = { memberId: "", instanceId: null, generation: -1 };
-/** The group reads it; nobody makes or deletes it. */
-const PLACE = { topic: "positions", partition: 0 };
+const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
+/** The partition that the offsets belong to. Its topic is created during setup and never deleted. */
+const TOPIC_PARTITION = { topic: "positions", partition: 0 };
 
 export class GroupCommitter {
   lastFailure = "";
-  readonly #position: GroupPosition;
+  readonly #checker: CommittedOffsetChecker;
   readonly #client: ClusterClient;
   readonly #coordinator: LeaderSearch;
   #lastNode = "";
 
   constructor(world: ClusterWorld, group: string) {
     this.#client = new ClusterClient(world, group);
-    this.#position = new GroupPosition(group);
+    this.#checker = new CommittedOffsetChecker(group);
     this.#coordinator = new LeaderSearch(world.hosts, 0);
   }
 
   async run(): Promise<void> {
     const { world, random, name } = this.#client;
-    for (let turn = 0; !world.isEnding; turn++) {
+    for (let step = 0; !world.isEnding; step++) {
       await world.sleep(random.below(4 * world.configuration.thinkMs + 1));
       const commits = random.chance(1, 2);
-      if (!world.decides(`${name} ${turn}`, commits ? "commits" : "looks")) continue;
+      if (!world.decides(`${name} ${step}`, commits ? "commits" : "looks")) continue;
       if (commits) await this.#commit();
-      else await this.look();
+      else await this.fetchOffset();
     }
   }
 
-  /** Asks for the committed position. Whether it was answered. */
-  async look(): Promise<boolean> {
-    const { known, group } = this.#position;
-    return await this.#ask(async ({ groups }) => {
+  /** Fetches and checks the committed offset. Returns whether the request succeeded. */
+  async fetchOffset(): Promise<boolean> {
+    const { known, group } = this.#checker;
+    return await this.#request(async ({ groups }) => {
       await groups.whenLoaded(group);
-      return groups.fetchOffsets(group, [PLACE]);
+      return groups.fetchOffsets(group, [TOPIC_PARTITION]);
     }, ({ error, offsets }, node) => {
       if (error !== null) return error;
-      this.#position.show(node, offsets[0]!.committed?.offset ?? 0, known);
+      this.#checker.observe(node, offsets[0]!.committed?.offset ?? 0, known);
       const { probes } = this.#client.world;
-      probes.sometimes("a group's position was read from another coordinator", !["", node].includes(this.#lastNode));
+      probes.sometimes("a group offset was fetched from another coordinator", !["", node].includes(this.#lastNode));
       this.#lastNode = node;
       return null;
     });
   }
 
   async #commit(): Promise<void> {
-    const position = this.#position;
-    const offset = position.sent += 1;
-    position.underWay.add(offset);
-    const place = { ...PLACE, offset, leaderEpoch: -1, metadata: "" };
-    await this.#ask(
-      ({ groups }) => groups.commitOffsets(position.group, NOBODY, [place]),
+    const checker = this.#checker;
+    const offset = checker.sent += 1;
+    checker.inFlight.add(offset);
+    const commit = { ...TOPIC_PARTITION, offset, leaderEpoch: -1, metadata: "" };
+    await this.#request(
+      ({ groups }) => groups.commitOffsets(checker.group, NO_MEMBER, [commit]),
       ([outcome], node) => {
         if (outcome!.error !== null) return outcome!.error;
-        position.underWay.delete(offset);
-        position.show(node, offset, 0);
-        this.#client.world.probes.sometimes("a group's position was committed");
+        checker.inFlight.delete(offset);
+        checker.observe(node, offset, 0);
+        this.#client.world.probes.sometimes("a group offset was committed");
         return null;
       },
     );
   }
 
-  async #ask<Answer>(
-    question: Parameters<typeof ClusterClient.prototype.call<Answer>>[1],
-    take: (answer: Answer, node: string) => ErrorCode | null,
+  async #request<Result>(
+    request: Parameters<typeof ClusterClient.prototype.call<Result>>[1],
+    handle: (result: Result, node: string) => ErrorCode | null,
   ): Promise<boolean> {
     const { host } = this.#coordinator;
     try {
-      const error = take(await this.#client.call(host, question), host.name);
+      const error = handle(await this.#client.call(host, request), host.name);
       if (error === null) return true;
-      const refusal = new SentinelError(error, error);
-      if (!refusal.definition.retryable) this.#client.world.violate("I30", `${host.name} refuses a group: ${error}`);
+      const rejection = new SentinelError(error, error);
+      if (!rejection.definition.retryable) {
+        this.#client.world.violate("I30", `${host.name} rejected a group request: ${error}`);
+      }
       this.lastFailure = `${host.name}: ${error}`;
     } catch (thrown) {
       this.lastFailure = `${host.name}: ${failureOf(thrown)}`;

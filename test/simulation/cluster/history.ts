@@ -1,4 +1,4 @@
-/** What clients know of a replicated topic: which record is at which offset, and what was acknowledged. */
+/** The clients' view of a replicated topic: the record at each offset, and which records were acknowledged. */
 
 export class TopicHistory {
   readonly name: string;
@@ -16,18 +16,21 @@ export class PartitionHistory {
   readonly topic: string;
   readonly topicId: string;
   readonly partition: number;
-  /** Every record that was sent, by its value. */
+  /** The values of all records that were sent. */
   readonly sent = new Set<string>();
-  /** Those of which a copy may still be on its way. A request names its topic: it may reach the next one of that name. */
-  readonly underWay = new Set<string>();
-  /** Records that somebody has seen there, or was told of, by their offsets; and the other way round. */
+  /**
+   * Values of which a copy may still be in flight. Requests identify topics by name, so a copy may reach a recreated
+   * topic.
+   */
+  readonly inFlight = new Set<string>();
+  /** Records that a client has read or had acknowledged, by offset. `offsets` is the inverse map. */
   readonly records = new Map<number, string>();
   readonly offsets = new Map<string, number>();
   /** Offsets that a fetch skipped. Only Raft control batches may be there. */
   readonly skipped = new Set<number>();
-  /** Offsets of acknowledged records, in the order of their acknowledgements. */
+  /** Offsets of acknowledged records, in acknowledgement order. */
   readonly acknowledged = new Set<number>();
-  /** The node that has acknowledged the newest record, and all that ever did. */
+  /** The node that acknowledged the latest record. `leaders` has all nodes that ever acknowledged one. */
   leader = "";
   readonly leaders = new Set<string>();
 

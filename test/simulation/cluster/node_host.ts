@@ -1,4 +1,4 @@
-/** A host with a whole node of the cluster. */
+/** A simulated host that runs a complete cluster node. */
 import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
@@ -18,9 +18,9 @@ const BINARY_PORT = 9092;
 const WITH_CORRUPTION = { scrubCheckMs: 1_000, scrubPeriodMs: 3_000, treeMemtableBytes: 16_384 };
 
 export class NodeHost extends Host<Broker> {
-  /** The hosts that its `--cluster` names. */
+  /** The hosts listed in the node's `--cluster` option. */
   list: readonly string[];
-  /** The replicated logs that the newest process has opened, by group. */
+  /** The replicated logs that the latest process has opened, by Raft group. */
   readonly logs = new Map<string, PartitionLog>();
   readonly #world: ClusterWorld;
   #knownOffset = 0;
@@ -35,7 +35,7 @@ export class NodeHost extends Host<Broker> {
     return this.running;
   }
 
-  /** How far it was seen to know the metadata, in this process or an earlier one. */
+  /** The highest metadata offset observed on this host, in the current process or an earlier one. */
   get knownOffset(): number {
     return this.#knownOffset = Math.max(this.#knownOffset, this.broker?.metadataOffset ?? 0);
   }
@@ -65,23 +65,26 @@ export class NodeHost extends Host<Broker> {
     });
     const cluster = await joinCluster(process.platform, settings, { log: () => {} });
     const { clusterId, nodeId } = cluster.directory;
-    world.membership.note(this.name, clusterId, nodeId);
+    world.membership.observe(this.name, clusterId, nodeId);
     this.logs.clear();
     watchedNodes.set(cluster.peers, { world, logs: this.logs });
-    // The broker only asks whether there is a secret. It reads none.
+    // The broker only checks whether a secret file is configured. It does not read the file.
     const secret = world.configuration.hasUsers ? { secretFile: "secret" } : {};
     const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
       cluster,
       onError: (error) => this.#onError(error),
     });
     if (report.offline.length > 0 && !this.needsRestart && world.victim !== this) {
-      throw new Violation("I44", `${this.name}: a partition is offline, and nothing was damaged: ${report.offline[0]}`);
+      throw new Violation(
+        "I44",
+        `${this.name}: a partition is offline although no corruption was injected: ${report.offline[0]}`,
+      );
     }
     broker.setEndpoints({ id: nodeId, host: this.name, port: BINARY_PORT, http: null });
     return broker;
   }
 
   #onError(error: SentinelError): void {
-    if (error.code === "internal") this.#world.violate("I48", `${this.name} has a bug: ${error.stack}`);
+    if (error.code === "internal") this.#world.violate("I48", `internal error on ${this.name}: ${error.stack}`);
   }
 }

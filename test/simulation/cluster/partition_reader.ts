@@ -1,4 +1,4 @@
-/** Reads a partition from whoever leads it, each offset behind the last one. */
+/** Reads a partition sequentially from its current leader. */
 import { SentinelError } from "../../../src/base/errors.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
 import { type ClusterClient, LeaderSearch } from "./cluster_client.ts";
@@ -7,7 +7,7 @@ import { failureOf } from "./sequenced_producer.ts";
 
 export class PartitionReader {
   readonly partition: PartitionHistory;
-  /** The next offset to ask for. */
+  /** The next offset to fetch. */
   next = 0;
   lastFailure = "";
   readonly #client: ClusterClient;
@@ -20,7 +20,7 @@ export class PartitionReader {
     this.#leader = new LeaderSearch(client.world.hosts, client.random.below(client.world.hosts.length));
   }
 
-  /** One fetch. Whether it was answered; `highWatermark` of it says where the end is. */
+  /** Fetches once. Returns the high watermark, or null if the fetch failed. */
   async read(waitMs: number, maxBytes: number): Promise<{ readonly highWatermark: number } | null> {
     const { world } = this.#client;
     const { topic, topicId, partition } = this.partition;
@@ -47,7 +47,7 @@ export class PartitionReader {
       const { next } = this;
       world.observe({ kind: "read", partition: this.partition, node: host.name, from, next, records, highWatermark });
       if (records.length > 0) {
-        world.probes.sometimes("a reader went on at another leader", !["", host.name].includes(this.#lastNode));
+        world.probes.sometimes("a reader resumed on another node", !["", host.name].includes(this.#lastNode));
         this.#lastNode = host.name;
       }
       return { highWatermark };
@@ -57,7 +57,7 @@ export class PartitionReader {
       if (failure instanceof SentinelError && !failure.definition.retryable) {
         world.violate(
           "I18",
-          `${this.partition.name}: ${host.name} refuses to be read from ${from} on: ${failure.message}`,
+          `${this.partition.name}: ${host.name} rejected a fetch at offset ${from}: ${failure.message}`,
         );
       }
       this.#leader.next();

@@ -1,6 +1,7 @@
 /**
- * Users write through every node, and then lose the right: by a deny rule, or because they are removed. Their connections
- * stay open. A node that has once known of it must refuse them for ever, whoever leads and however often it restarts.
+ * Users produce through every node and then lose access, through a deny ACL or by being deleted, while their
+ * connections stay open. Once a node has seen the revocation it must reject the user forever, across leader changes and
+ * restarts.
  */
 import { aclSchema, principalOf } from "../../../src/base/acl_rule.ts";
 import type { Offset } from "../../../src/base/ids.ts";
@@ -9,7 +10,7 @@ import type { SecurityApi } from "../../../src/security/types.ts";
 import type { Dispatcher } from "../../../src/broker/dispatcher.ts";
 import { Authenticator } from "../../../src/broker/authenticator.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
-import { ClusterClient, NoAnswer } from "./cluster_client.ts";
+import { ClusterClient, NoResponse } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import type { PartitionHistory } from "./history.ts";
 import type { NodeHost } from "./node_host.ts";
@@ -24,14 +25,14 @@ const PASSWORD = {
 
 interface User {
   readonly name: string;
-  /** By the process that they are open to. */
+  /** The user's connection to each broker process. */
   readonly connections: WeakMap<BrokerApi, BrokerApi>;
-  /** Metadata that reach so far bar the user. */
-  barredOffset: Offset;
+  /** The metadata offset from which the user's access is revoked. */
+  revokedOffset: Offset;
 }
 
-/** Nobody may delete the partition's topic. */
-export class BarredUsers {
+/** The partition's topic must not be deleted during the run. */
+export class RevokedUsers {
   readonly #client: ClusterClient;
   readonly #partition: PartitionHistory;
   readonly #users: User[] = [];
@@ -46,26 +47,26 @@ export class BarredUsers {
     while (!world.isEnding) {
       const name = `user-${this.#users.length}`;
       const rule = { principal: principalOf(name), operation: "write", resource: "topic", name: "*" };
-      await this.#change((access) => access.setPasswords(name, [PASSWORD]));
-      await this.#change((access) => access.createAcls([aclSchema.parse(rule)]));
-      const user: User = { name, connections: new WeakMap(), barredOffset: Infinity };
+      await this.#change((security) => security.setPasswords(name, [PASSWORD]));
+      await this.#change((security) => security.createAcls([aclSchema.parse(rule)]));
+      const user: User = { name, connections: new WeakMap(), revokedOffset: Infinity };
       this.#users.push(user);
       await world.sleep(random.below(2_000));
-      user.barredOffset = await this.#change((access) =>
+      user.revokedOffset = await this.#change((security) =>
         random.chance(1, 2)
-          ? access.removePasswords(name)
-          : access.createAcls([aclSchema.parse({ ...rule, permission: "deny" })])
+          ? security.removePasswords(name)
+          : security.createAcls([aclSchema.parse({ ...rule, permission: "deny" })])
       );
     }
   }
 
-  /** Tries until a node acknowledges. Returns how far that node knew the metadata then. */
-  async #change(change: (access: SecurityApi) => Promise<void>): Promise<Offset> {
+  /** Retries a change until a node acknowledges it. Returns that node's metadata offset at that time. */
+  async #change(change: (security: SecurityApi) => Promise<void>): Promise<Offset> {
     const { world, random } = this.#client;
     while (!world.isEnding) {
       const host = random.pick(world.hosts);
-      const offset = await this.#client.call(host, async ({ security: access }) => {
-        await change(access);
+      const offset = await this.#client.call(host, async ({ security }) => {
+        await change(security);
         return host.knownOffset;
       }).catch(failureOf);
       if (typeof offset === "number") return offset;
@@ -76,41 +77,41 @@ export class BarredUsers {
 
   async writeThrough(host: NodeHost): Promise<void> {
     const { world, random } = this.#client;
-    for (let turn = 0; !world.isEnding; turn++) {
+    for (let step = 0; !world.isEnding; step++) {
       await world.sleep(random.below(200));
       if (this.#users.length === 0) continue;
       const user = random.pick(this.#users.slice(-3));
-      const value = `${user.name} at ${host.name} ${turn}`;
+      const value = `${user.name} at ${host.name} ${step}`;
       const failure = await this.#client.call(host, (broker) => this.#write(host, broker, user, value)).catch(
         failureOf,
       );
-      if (failure === undefined || failure instanceof NoAnswer) continue;
+      if (failure === undefined || failure instanceof NoResponse) continue;
       world.probes.sometimes("a user was denied", failure.code === "forbidden_topic");
-      world.probes.sometimes("a removed user was refused", failure.code === "unauthenticated");
+      world.probes.sometimes("a deleted user was rejected", failure.code === "unauthenticated");
     }
   }
 
   async #write(host: NodeHost, broker: BrokerApi, user: User, value: string): Promise<undefined> {
     const [{ world }, partition] = [this.#client, this.#partition];
     if (!user.connections.has(broker)) {
-      if (host.broker === null || host.process === null) throw new NoAnswer(`${host.name} has ended`);
+      if (host.broker === null || host.process === null) throw new NoResponse(`${host.name} is down`);
       const { platform } = host.process;
-      const gate = await Authenticator.open({
+      const authenticator = await Authenticator.open({
         broker: broker as Dispatcher,
         securityStore: host.broker.securityStore,
         platform,
         adminPasswords: [],
       });
-      user.connections.set(broker, gate.byUser(user.name, "10.0.0.1"));
+      user.connections.set(broker, authenticator.byUser(user.name, "10.0.0.1"));
     }
-    const isBarred = host.knownOffset >= user.barredOffset;
-    // The checkers of all reads find a barred user's record as one that nobody has sent.
-    if (!isBarred) partition.sent.add(value);
+    const isRevoked = host.knownOffset >= user.revokedOffset;
+    // A revoked user's record is not added to `sent`, so the read checkers report it as a phantom if it is stored.
+    if (!isRevoked) partition.sent.add(value);
     const record = { key: null, value: new TextEncoder().encode(value), headers: [] };
     const records = [{ record, partition: partition.partition }];
     const [outcome] = await user.connections.get(broker)!.produceRecords(partition.topic, records, { acks: "all" });
     if (outcome?.ok !== true) return;
-    if (isBarred) world.violate("authorised", `${host.name} knew that ${user.name} is barred, and took its record`);
+    if (isRevoked) world.violate("authorization", `${host.name} accepted a record from ${user.name} after revocation`);
     else world.observe({ kind: "acknowledged", partition, first: outcome.ack.first, values: [value] });
     world.probes.sometimes("a user's record was acknowledged");
   }

@@ -1,10 +1,13 @@
-/** A call that was passed on is never passed on again. The runtime tracks which answer a new call is made for. */
+/**
+ * Checks that a forwarded request is never forwarded again. `AsyncLocalStorage` tracks the RPC on whose behalf a node
+ * sends a new one.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { decodeRpcRequest } from "../../../src/broker/forwarding/rpc_codec.ts";
 import { ClusterMember } from "../../../src/cluster/cluster_member.ts";
 import { watchedNodes } from "./watch_replicas.ts";
 
-const answered = new AsyncLocalStorage<string>();
+const currentMethod = new AsyncLocalStorage<string>();
 
 const { begin } = ClusterMember.prototype;
 ClusterMember.prototype.begin = function (events) {
@@ -14,12 +17,14 @@ ClusterMember.prototype.begin = function (events) {
   const call = peers.call.bind(peers);
   peers.call = (to, request, timeoutMs) => {
     const { method } = decodeRpcRequest(request);
-    // Other calls may be needed for an answer: a coordinator asks the leaders of partitions.
-    if (answered.getStore() === method) world.violate("passed on once", `node ${node} passes ${method} on to ${to}`);
+    // Handling an RPC may require other RPCs. For example, a coordinator queries partition leaders.
+    if (currentMethod.getStore() === method) {
+      world.violate("forwarded once", `node ${node} forwarded ${method} on to ${to}`);
+    }
     return call(to, request, timeoutMs);
   };
   begin.call(this, {
     ...events,
-    onCall: (from, request) => answered.run(decodeRpcRequest(request).method, () => events.onCall(from, request)),
+    onCall: (from, request) => currentMethod.run(decodeRpcRequest(request).method, () => events.onCall(from, request)),
   });
 };

@@ -1,4 +1,7 @@
-/** Shows the replicas of whole nodes to `ReplicaLives`. A broker has no door for that, so `ClusterMember.join` is wrapped. */
+/**
+ * Reports the replicas of cluster nodes to `ReplicaLifecycle`. The broker has no hook for this, so `ClusterMember.join`
+ * is wrapped.
+ */
 import { partitionName } from "../../../src/base/ids.ts";
 import { ClusterMember } from "../../../src/cluster/cluster_member.ts";
 import type { Peers } from "../../../src/cluster/peers.ts";
@@ -6,7 +9,7 @@ import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 
-/** The nodes that are watched, by their connections. */
+/** The watched nodes, keyed by their `Peers`. */
 export const watchedNodes = new WeakMap<
   Peers,
   { readonly world: ClusterWorld; readonly logs: Map<string, PartitionLog> }
@@ -18,11 +21,11 @@ ClusterMember.prototype.join = function (place, log, began) {
   const watched = watchedNodes.get(this.peers);
   if (rule === null || watched === undefined) return rule;
   const { world, logs } = watched;
-  const [{ node }, { lives }] = [this, world];
+  const [{ node }, { replicaLifecycle }] = [this, world];
   const group = partitionName(place.topicId, place.partition);
   logs.set(group, log);
   const first = { voters: rule.members!.voters, endOffset: 0 };
-  const look = () => {
+  const getState = () => {
     const { endOffset, committedOffset, durableOffset, epochs } = log;
     const set = epochs.voterSets.findLast((each) => each.endOffset <= committedOffset) ?? first;
     const voters = { nodes: set.voters.map((voter) => voter.node), endOffset: set.endOffset };
@@ -31,15 +34,15 @@ ClusterMember.prototype.join = function (place, log, began) {
     return { node, isVoter, endOffset, keptOffset: Math.min(committedOffset, durableOffset), voters };
   };
   void world.guard(async () => {
-    lives.opened(group, look);
-    // Its owner is being made.
+    replicaLifecycle.opened(group, getState);
+    // Yield, because the log's owner is still being constructed.
     await null;
     const replica = log.owner as LocalReplica;
     replica.close = (reason) => {
       const isRemoved = reason.code === "not_leader" && world.topics.some(({ topicId }) => topicId === place.topicId);
       if (isRemoved) {
-        world.probes.sometimes("a replica that had moved away was removed");
-        void world.guard(async () => lives.removed(group, node));
+        world.probes.sometimes("a replica was removed after a reassignment");
+        void world.guard(async () => replicaLifecycle.removed(group, node));
       }
       return LocalReplica.prototype.close.call(replica, reason);
     };

@@ -1,10 +1,10 @@
-/** Corruption of what a host's disk has already synced. */
+/** Corrupts data that a host has already synced to disk. */
 import { flipBit, overwrite, truncateOnVolume } from "../../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
-import { LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
+import { RECORD_HEADER_BYTES, WAL_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
 import { powerLoss } from "../nemesis.ts";
-import type { Strike } from "./host_faults.ts";
+import type { Injection } from "./host_faults.ts";
 
 export const CORRUPTION = "storage corruption";
 
@@ -12,16 +12,16 @@ export const CORRUPTION_PROBES = ["a bit was flipped", "a tail was lost", "a cor
 
 /** Base offset and length of a record batch. */
 const BATCH_PREFIX_BYTES = 12;
-/** Where the leader epoch ends in a batch. No checksum covers it. */
+/** The end position of the leader epoch field in a batch. The batch checksum does not cover that field. */
 const EPOCH_END = 16;
 
-/** Corrupts one of the host's files, while its process runs or between two of them. */
-export async function corruptHost({ world, host, random }: Strike, onCorrupt: () => void): Promise<void> {
+/** Corrupts one of the host's files, either while its process runs or while it is down. */
+export async function corruptHost({ world, host, random }: Injection, onCorrupt: () => void): Promise<void> {
   const how = random.pick(["running", "kill", "kill", "power", "stop"] as const);
   if (how === "kill") host.kill();
   else if (how === "power") host.losePower(powerLoss(random));
   else if (how === "stop") await host.stop();
-  // A node that cannot read its own identity refuses to start, and the operator replaces it.
+  // Skip meta.properties. A node that cannot read its identity fails to start and must be replaced by the operator.
   const paths = host.volume.filePaths().filter((path) =>
     !path.endsWith("meta.properties") && bytesOf(host.volume, path).length > 0
   );
@@ -68,7 +68,7 @@ function nearEnd(sizeBytes: number, random: SimulatedRandom): number {
 function boundariesOf(bytes: Uint8Array, path: string): number[] {
   const view = new DataView(bytes.buffer);
   const isWal = path.includes("/wal_");
-  const found = [isWal ? LOG_HEADER_BYTES : 0];
+  const found = [isWal ? WAL_HEADER_BYTES : 0];
   for (let at = found[0]!; at + RECORD_HEADER_BYTES <= bytes.length; found.push(at)) {
     at += isWal ? RECORD_HEADER_BYTES + view.getUint32(at + 4, true) : BATCH_PREFIX_BYTES + view.getUint32(at + 8);
   }
@@ -86,7 +86,7 @@ function directoryOf(path: string): string {
   return path.slice(0, path.lastIndexOf("/"));
 }
 
-/** Half of the runs have corruption. It has its own random stream, so that the other half of the seeds stay as they were. */
+/** Enables corruption in half of the runs. It uses its own random stream, so that it does not affect the other runs. */
 export function drawCorruption(random: SimulatedRandom): string[] {
   return random.stream("corruption").chance(1, 2) ? [CORRUPTION, CORRUPTION] : [];
 }

@@ -1,4 +1,4 @@
-/** One machine of several: its disk outlives its processes, which start, stop, die and lose their power. */
+/** One host in a multi-host simulation. Its disk persists while its process starts, stops, crashes and loses power. */
 import { type SimulatedProcess, startProcess } from "../../../adapters/simulation/platform.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
@@ -6,58 +6,58 @@ import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { HostsRun } from "./hosts_run.ts";
 
 export const DATA_PATH = "/data";
-/** A host without power says nothing: its peers find out by themselves. */
+/** A host that loses power does not close its connections, so its peers notice only after this delay. */
 const SILENCE_US = 3_000_000;
 const RESTART_MS = 500;
 
-/** `Running`: what a process has when its start is over. */
+/** `Running` is the state of a process that has completed startup. */
 export abstract class Host<Running> {
   readonly name: string;
   process: SimulatedProcess | null = null;
-  /** Null while the process starts, and while there is none. */
+  /** Null during startup and while no process exists. */
   running: Running | null = null;
   volume = new Volume();
-  /** Starts so far. */
-  life = 0;
-  /** Since the last start the disk has failed in a way that a log may answer with "no writes until a restart". */
+  /** The number of startups so far. */
+  bootCount = 0;
+  /** Whether a disk error since the last startup allows a log to reject writes until the next restart. */
   needsRestart = false;
-  /** How wrong the host's wall clock is. */
+  /** The skew of the host's wall clock. */
   wallOffsetMs = 0;
-  /** Called after each change of the disk, before the process hears of it. */
+  /** Called after each change to the disk, before the process sees the operation complete. */
   onEffect: (() => void) | null = null;
-  readonly pace: ScheduledLatency;
+  readonly latency: ScheduledLatency;
   readonly #world: HostsRun;
 
   constructor(world: HostsRun, name: string) {
     this.#world = world;
     this.name = name;
-    this.pace = new ScheduledLatency(
+    this.latency = new ScheduledLatency(
       world.scheduler,
       world.random.stream(`disk ${name}`),
       world.configuration.diskTiming,
     );
   }
 
-  /** Whether it leads something that clients use. */
+  /** Whether the host leads a partition that clients use. */
   abstract get isLeading(): boolean;
 
   protected abstract open(process: SimulatedProcess): Promise<Running>;
 
   protected abstract close(running: Running): Promise<void>;
 
-  /** Begins a start, unless there is a process; `running` says when it is over. */
+  /** Starts a process unless one exists. `running` is set when startup completes. */
   start(): void {
     if (this.process !== null) return;
     const world = this.#world;
-    this.life += 1;
+    this.bootCount += 1;
     this.needsRestart = this.#isFull;
     const process = startProcess({
       scheduler: world.scheduler,
       networks: world.networks,
       hostName: this.name,
       volume: this.volume,
-      latency: this.pace,
-      random: world.random.stream(`${this.name} ${this.life}`),
+      latency: this.latency,
+      random: world.random.stream(`${this.name} ${this.bootCount}`),
       pieceBytesMax: Infinity,
       onEffect: () => this.onEffect?.(),
     });
@@ -65,28 +65,31 @@ export abstract class Host<Running> {
     process.clock.wallOffsetMs = this.wallOffsetMs;
     process.disk.faults.onTriggered = () => {
       this.needsRestart = true;
-      world.probes.sometimes("a failed sync was met");
+      world.probes.sometimes("a sync failed");
     };
     void world.guard(() => this.#boot(process));
   }
 
-  /** The process is gone between two effects; what it wrote is in the page cache. */
+  /** Kills the process between two disk operations. Its writes survive in the page cache. */
   kill(): void {
-    this.#end(this.#world.networks.delayUs());
+    this.#halt(this.#world.networks.delayUs());
   }
 
-  /** The host loses its power, with what no sync has covered. */
+  /** Simulates a power loss, which may discard any unsynced data. */
   losePower(loss: PowerLoss): void {
-    this.#end(SILENCE_US);
-    this.#world.probes.sometimes("a power loss took pending changes", pendingSequences(this.volume).length > 0);
+    this.#halt(SILENCE_US);
+    this.#world.probes.sometimes(
+      "a power loss occurred with pending disk changes",
+      pendingSequences(this.volume).length > 0,
+    );
     this.volume = afterPowerLoss(this.volume, loss);
   }
 
-  /** A stop as SIGTERM asks for. Resolves when the process has ended, in whatever way. */
+  /** Shuts down gracefully, as on SIGTERM. Resolves when the process has exited, cleanly or not. */
   async stop(): Promise<void> {
     const { process, running } = this;
     if (process === null || running === null) return;
-    // A log that takes no more writes says so once more.
+    // A failed log reports its error again when it is closed.
     const closing = this.close(running).catch((thrown: unknown) => {
       if (!this.needsRestart && !this.#isFull) throw thrown;
     });
@@ -99,20 +102,21 @@ export abstract class Host<Running> {
     if (this.process !== null) this.process.clock.wallOffsetMs = this.wallOffsetMs;
   }
 
-  /** Leaves `freeBytes` on the disk, or room again. */
-  setFree(freeBytes: number): void {
+  /** Limits the free disk space to `freeBytes`. `Infinity` removes the limit. */
+  setFreeSpace(freeBytes: number): void {
     const { volume } = this;
     volume.capacityBytes = freeBytes === Infinity ? 2 ** 40 : volume.capacityBytes - volume.freeBytes + freeBytes;
-    // I46: a process that runs goes on by itself when there is room again.
+    // A running process must recover from a full disk by itself (I46). Only a process that starts on a full disk may
+    // need a restart.
     if (this.#isFull && this.running === null) this.needsRestart = true;
   }
 
-  /** A start on a full disk may leave partitions offline until the next one. */
+  /** A startup on a full disk may leave partitions offline until the next restart. */
   get #isFull(): boolean {
     return this.volume.capacityBytes < 2 ** 40;
   }
 
-  #end(noticeUs: number): void {
+  #halt(noticeUs: number): void {
     this.running = null;
     this.process?.halt(noticeUs);
     this.process = null;
@@ -124,7 +128,7 @@ export abstract class Host<Running> {
       if (this.process === process) this.running = running;
     } catch (thrown) {
       if (process.disk.isHalted) return;
-      // A start may fail because the disk does; then the host starts it again.
+      // A disk fault may make startup fail. In that case, retry as a process supervisor would.
       if (!this.needsRestart || !(thrown instanceof Error) || ["AssertionError", "Violation"].includes(thrown.name)) {
         throw thrown;
       }

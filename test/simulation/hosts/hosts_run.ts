@@ -1,4 +1,4 @@
-/** A run with several hosts: what the world of whole clusters and that of one partition's replicas have in common. */
+/** The base class of multi-host runs, shared by the cluster world and the replicas world. */
 import type { NetworkTiming } from "../../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { DiskTiming } from "../../../adapters/simulation/disk_latency.ts";
@@ -7,8 +7,8 @@ import { SimulatedRun } from "../simulated_run.ts";
 import type { Host } from "./host.ts";
 import { HOST_FAULTS } from "./host_faults.ts";
 
-/** Time for a start, an election and a request, once nothing is wrong any more. */
-const WELL_MS_MAX = 60_000;
+/** The time limit for a startup, an election and a request after all faults are healed. */
+const RECOVERY_MS_MAX = 60_000;
 
 export interface HostsConfiguration {
   readonly diskTiming: DiskTiming;
@@ -17,7 +17,7 @@ export interface HostsConfiguration {
   readonly faultEveryMs: number;
 }
 
-/** Each fault is left out of half of the runs. `ownFaults`: those that a world has beside `HOST_FAULTS`. */
+/** Enables each fault in half of the runs. `ownFaults` are the world's faults in addition to `HOST_FAULTS`. */
 export function drawHosts(random: SimulatedRandom, ownFaults: readonly string[]): HostsConfiguration {
   return {
     diskTiming: {
@@ -49,26 +49,28 @@ export abstract class HostsRun extends SimulatedRun {
     for (const host of this.hosts) host.process?.halt(0);
   }
 
-  /** Ends all faults of the network and the disks. */
+  /** Stops all network and disk faults. */
   heal(): void {
     this.networks.unblockAll();
     for (const host of this.hosts) {
       host.onEffect = null;
       host.process?.events.resume();
       host.process?.disk.faults.clear();
-      host.setFree(Infinity);
-      host.pace.timing = { ...this.configuration.diskTiming, stallUs: 0 };
+      host.setFreeSpace(Infinity);
+      host.latency.timing = { ...this.configuration.diskTiming, stallUs: 0 };
     }
   }
 
-  /** The same, and starts those that do not run or have met a fault of their disk. */
+  /** Heals all faults, restarts the hosts that had a disk error, and starts the hosts that are down. */
   revive(): void {
     this.heal();
     this.restartFailed();
     for (const host of this.hosts) host.start();
   }
 
-  /** A log whose sync has failed takes nothing until its node is restarted. */
+  /**
+   * Restarts the hosts that had a disk error, because a log rejects writes after a failed sync until its node restarts.
+   */
   restartFailed(): void {
     for (const host of this.hosts.filter(({ needsRestart }) => needsRestart)) {
       host.kill();
@@ -76,12 +78,12 @@ export abstract class HostsRun extends SimulatedRun {
     }
   }
 
-  /** I52, liveness: tries until it is so. `detail` says what is wrong while it is not. */
-  async within(detail: string | (() => string), condition: () => boolean | Promise<boolean>): Promise<void> {
-    const endMs = this.nowMs + WELL_MS_MAX;
+  /** Liveness (I52): polls until `condition` holds. On timeout, throws a violation with the message `detail`. */
+  async eventually(detail: string | (() => string), condition: () => boolean | Promise<boolean>): Promise<void> {
+    const endMs = this.nowMs + RECOVERY_MS_MAX;
     while (!await condition()) {
       if (this.nowMs > endMs) {
-        throw new Violation("I52", `nothing stands in the way, and ${typeof detail === "string" ? detail : detail()}`);
+        throw new Violation("I52", `all faults are healed, but ${typeof detail === "string" ? detail : detail()}`);
       }
       await this.sleep(100);
     }

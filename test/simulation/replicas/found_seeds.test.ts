@@ -1,4 +1,7 @@
-/** Seeds that once found a fault. A change of the simulation may lead them elsewhere; they must still pass. */
+/**
+ * Regression seeds, each of which once found a bug. They must keep passing, although a change to the simulation may
+ * alter what they exercise.
+ */
 import assert from "node:assert/strict";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { deepTest } from "../../test_size.ts";
@@ -7,20 +10,20 @@ import { scriptOf } from "../script.ts";
 
 const SEEDS = {
   "compaction does not read records that a truncation is about to remove": 835,
-  "a new leader tells its followers of a trim that its own files have not followed yet": 1_220,
-  "a reset of a log in a tree goes on when the disk has room again": 2_228,
-  "a log knows a retry of a batch that compaction removed before a crash": 2_843,
-  "a leader whose log has failed changes no voters": 2_845,
-  "a follower learns a producer's last batch that its leader has compacted away": 5_825,
-  "producers outlast a trim on a full disk and a crash": 5_045,
-  "a reset in a tree removes no table before the new bounds are durable": 8_249,
-  "a new leader shows a log start only when a majority has it": 9_460,
-  "a cut in a tree goes on when the disk has room again": 12_818,
-  "votes go into a file whose name is durable": 13_559,
-  "a trim takes the clean mark back before it begins a segment": 13_505,
-  "a reset that a kill has ended is not done again after a power loss": 13_622,
-  "a checkpoint that reads corrupt bytes has the replica rebuilt": 13,
-  "a leader notices corruption in bytes that it has read before": 1_766,
+  "leader sends its followers a trim that it has not yet applied to its own files after an election": 1_220,
+  "LSM log resumes a reset when disk space is available again": 2_228,
+  "log deduplicates a retry of a batch that compaction removed before a crash": 2_843,
+  "leader with a failed log does not change the voter set": 2_845,
+  "follower learns a producer's last batch even if the leader has compacted it away": 5_825,
+  "producer state survives a trim on a full disk followed by a crash": 5_045,
+  "LSM log reset deletes no table before the new log bounds are durable": 8_249,
+  "leader exposes a log start offset after an election only once a majority has it": 9_460,
+  "LSM log resumes a truncation when disk space is available again": 12_818,
+  "votes are written to a file whose directory entry is durable": 13_559,
+  "trim clears the clean shutdown marker before it creates a segment": 13_505,
+  "log reset that was interrupted by a kill is not repeated after a power loss": 13_622,
+  "checkpoint that reads corrupt bytes triggers a rebuild of the replica": 13,
+  "leader detects corruption in bytes that it has read before": 1_766,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {

@@ -1,4 +1,4 @@
-/** The worst network that Raft must bear: frames are lost, overtake each other, and come again seconds later. */
+/** The weakest network that Raft must tolerate: frames are lost, reordered, and duplicated seconds later. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
 import type { RaftDriver } from "../../../src/cluster/raft_driver.ts";
@@ -22,24 +22,24 @@ export class FrameNetwork {
 
   send(from: ReplicaHost, to: ReplicaHost, frame: Uint8Array): void {
     const { configuration: { lossOneIn }, networks, isEnding } = this.#world;
-    const hear = (driver: RaftDriver): void => driver.receive(from.node, frame.slice());
-    const fate = isEnding ? -1 : this.#random.below(lossOneIn);
-    if (fate === 0 || !this.reaches(from, to)) return;
-    this.#deliver(to, networks.delayUs(), hear, crc32c(frame));
-    if (fate === 1) this.#deliver(to, this.#random.below(LATE_US_MAX), hear);
+    const receive = (driver: RaftDriver): void => driver.receive(from.node, frame.slice());
+    const roll = isEnding ? -1 : this.#random.below(lossOneIn);
+    if (roll === 0 || !this.reaches(from, to)) return;
+    this.#deliver(to, networks.delayUs(), receive, crc32c(frame));
+    if (roll === 1) this.#deliver(to, this.#random.below(LATE_US_MAX), receive);
   }
 
-  /** The others find that this host refuses connections. */
-  tellStopped(host: ReplicaHost): void {
+  /** Notifies the other hosts that this host refuses connections. */
+  notifyStopped(host: ReplicaHost): void {
     for (const other of this.#world.hosts) {
       if (other === host || !this.reaches(host, other)) continue;
       this.#deliver(other, this.#world.networks.delayUs(), (driver) => driver.nodeStopped(host.node));
     }
   }
 
-  #deliver(to: ReplicaHost, delayUs: number, hear: (driver: RaftDriver) => void, payload = 0): void {
+  #deliver(to: ReplicaHost, delayUs: number, receive: (driver: RaftDriver) => void, payload = 0): void {
     const arrive = (): void => {
-      if (to.isListening) hear(to.driver!);
+      if (to.isListening) receive(to.driver!);
     };
     this.#world.scheduler.after(delayUs, "frame", () => to.process?.events.sleep(arrive), payload);
   }

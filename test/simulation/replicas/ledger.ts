@@ -1,4 +1,7 @@
-/** All that leaders have ever appended, and what of it is committed: what the checkers hold each replica against. */
+/**
+ * A record of every batch that any leader appended, and of which batches are committed. The checkers compare replicas
+ * with it.
+ */
 import type { Epoch, NodeId, Offset, ProducerId, ReplicaId } from "../../../src/base/ids.ts";
 import type { VoterSet } from "../../../src/raft/raft_log.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
@@ -8,7 +11,7 @@ import { votersOf } from "../../../src/storage/voters_batch.ts";
 import { Violation } from "../observation.ts";
 import type { WatchedReplica } from "./watched_replica.ts";
 
-/** A batch as its leader appended it. With those before it, it is that leader's whole log. */
+/** A batch as its leader appended it. Following `before` yields that leader's entire log. */
 export interface Entry {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
@@ -16,7 +19,7 @@ export interface Entry {
   readonly before: Entry | undefined;
   readonly crc: number;
   readonly records: readonly KeyValue[];
-  /** Null: a control batch. */
+  /** Null for a control batch. */
   readonly producerId: ProducerId | null;
   readonly sequence: number;
   readonly voters: VoterSet | null;
@@ -24,25 +27,25 @@ export interface Entry {
 
 export interface KeyValue {
   readonly key: string;
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: string | null;
 }
 
 export class Ledger {
   readonly isCompacted: boolean;
-  /** By offset: an entry stands at each of its offsets. */
+  /** Indexed by offset. An entry appears once for each offset that it covers. */
   readonly committed: Entry[] = [];
-  /** How far the log was committed by the leader of each epoch. */
+  /** The offset up to which the leader of each epoch committed. */
   readonly committedIn = new Map<Epoch, Offset>();
-  /** Each replica that there ever was, as its newest process has or had it. */
+  /** Every replica that ever existed, in the state of its latest process. */
   readonly replicas = new Map<string, WatchedReplica>();
-  /** Up to where a trim was asked for. */
-  trimAsked: Offset = 0;
-  /** By epoch and offset. */
+  /** The highest offset to which a trim was requested. */
+  trimRequested: Offset = 0;
+  /** Indexed by epoch, then by offset. */
   readonly #entries: Entry[][] = [];
   /** Nodes whose files were corrupted or rebuilt at some time. */
   readonly #lossyNodes = new Set<NodeId>();
-  /** The logs that their replicas had in earlier processes, by replica name. */
+  /** The logs that replicas on those nodes had in earlier processes, by replica name. */
   readonly #earlierLogs = new Map<string, PartitionLog[]>();
 
   constructor(isCompacted: boolean) {
@@ -53,16 +56,22 @@ export class Ledger {
     return this.#entries[epoch]?.[offset];
   }
 
-  /** The entry of the record before `offset`, by the epoch that this log has for it. What it has trimmed was committed. */
+  /**
+   * Returns the entry of the record before `offset`, looked up by its epoch in `log`. Trimmed records are known to be
+   * committed.
+   */
   before(log: PartitionLog, offset: Offset): Entry | undefined {
     if (offset <= log.startOffset) return this.committed[offset - 1];
     return offset > log.endOffset ? undefined : this.at(log.epochAt(offset - 1), offset - 1);
   }
 
-  /** Of a batch that a leader is about to append. */
+  /** Builds the entry for a batch that a leader is about to append. */
   entryFor(log: PartitionLog, batch: RecordBatch, epoch: Epoch): Entry {
     return {
-      ...{ baseOffset: log.endOffset, endOffset: log.endOffset + batch.recordCount, epoch, crc: batch.crc },
+      baseOffset: log.endOffset,
+      endOffset: log.endOffset + batch.recordCount,
+      epoch,
+      crc: batch.crc,
       before: this.before(log, log.endOffset),
       records: recordsIn(batch),
       producerId: batch.hasProducerId ? batch.producerId : null,
@@ -81,7 +90,7 @@ export class Ledger {
     while (this.committed.length < offset) this.committed.push(this.before(log, this.committed.length + 1)!);
   }
 
-  /** From now on this node may have lost records that were durable. */
+  /** Records that this node may have lost durable records from now on. */
   mayHaveLost(node: NodeId): void {
     this.#lossyNodes.add(node);
   }
@@ -94,13 +103,13 @@ export class Ledger {
     if (this.isLossy(id.node)) this.#earlierLogs.set(name, [...this.#earlierLogs.get(name) ?? [], log]);
   }
 
-  /** Whether a replica has this entry durably. */
+  /** Returns whether the entry is durable on the replica. */
   isDurableOn(id: ReplicaId, entry: Entry): boolean {
     const log = this.replicas.get(nameOf(id))?.log;
     return log !== undefined && this.#isDurableIn(log, entry);
   }
 
-  /** The same, or it had the entry durably before its files were corrupted. */
+  /** Like `isDurableOn`, but also true if the entry was durable before the replica's files were corrupted. */
   wasDurableOn(id: ReplicaId, entry: Entry): boolean {
     const earlier = this.#earlierLogs.get(nameOf(id)) ?? [];
     return this.isDurableOn(id, entry) || earlier.some((log) => this.#isDurableIn(log, entry));
@@ -112,14 +121,16 @@ export class Ledger {
   }
 }
 
-/** The log that ends with this entry, oldest first. */
+/** Returns the log that ends with `last`, oldest entry first. */
 export function entriesUpTo(last: Entry | undefined): Entry[] {
   const entries: Entry[] = [];
   for (let entry = last; entry !== undefined; entry = entry.before) entries.push(entry);
   return entries.reverse();
 }
 
-/** The newest voters in the log that ends with this entry, as text; undefined: they have never changed. */
+/**
+ * Returns the newest voter set in the log that ends with `last`, as a string, or undefined if the voters never changed.
+ */
 export function votersUpTo(last: Entry | undefined): string | undefined {
   return entriesUpTo(last).findLast(({ voters }) => voters !== null)?.voters?.map(nameOf).join();
 }
@@ -130,10 +141,12 @@ export function nameOf({ node, incarnation }: ReplicaId): string {
 
 const decoder = new TextDecoder();
 
-/** None of a control batch. */
+/** Decodes the records of a batch. A control batch has none. */
 export function recordsIn(batch: RecordBatch): (KeyValue & { readonly offset: Offset })[] {
   const records = batch.isControl ? [] : readRecords(batch, { from: 0 });
-  if (!Array.isArray(records)) throw new Violation("I36", `the batch at ${batch.baseOffset}: ${records.error}`);
+  if (!Array.isArray(records)) {
+    throw new Violation("I36", `cannot decode the batch at ${batch.baseOffset}: ${records.error}`);
+  }
   return records.map(({ offset, key, value }) => ({
     offset,
     key: decoder.decode(key!),

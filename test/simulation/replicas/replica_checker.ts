@@ -7,19 +7,22 @@ import type { Entry } from "./ledger.ts";
 import type { WatchedReplica } from "./watched_replica.ts";
 
 /**
- * One invariant. It listens to what concerns it, and throws a `Violation`. A name in the present tense is told before it
- * happens, one in the past tense after.
+ * Checks one invariant. A checker implements the hooks that it needs and throws a `Violation`. Hooks named in the
+ * present tense are called before the event, and hooks named in the past tense after it.
  */
 export interface ReplicaChecker {
-  /** After every event, for each replica that runs. `served`: what clients can ask it. */
+  /** Called after every event for each running replica. `served` is the replica's client-facing interface. */
   stepped?(replica: WatchedReplica, served: Replica): void;
-  made?(id: ReplicaId): void;
+  created?(id: ReplicaId): void;
   proposes?(leader: WatchedReplica, entry: Entry): void;
   copied?(follower: WatchedReplica, batch: RecordBatch): void;
   truncates?(replica: WatchedReplica, offset: Offset): void;
   commits?(replica: WatchedReplica, offset: Offset): void;
   sent?(from: WatchedReplica, sent: Envelope): void;
-  /** A message of an election, or the first of an epoch. `durable`: the vote that the sender's device had at that moment. */
+  /**
+   * Called for election messages and for the first message of an epoch. `durable` is the vote on the sender's disk at
+   * that time.
+   */
   promised?(
     from: ReplicaId,
     to: ReplicaId,
@@ -27,16 +30,19 @@ export interface ReplicaChecker {
     durable: StoredVote | null,
   ): void;
   /**
-   * A start has found `log` where `replica` has ended, or would if the power failed now. `isSuspect`: the start has
-   * recorded that the replica may have lost records.
+   * Called when recovery produced `log` after the process of `replica` exited, or would produce it if the power failed
+   * now. `isSuspect` is true if recovery recorded that the replica may have lost records.
    */
   recovered?(replica: WatchedReplica, log: PartitionLog, isSuspect: boolean): void;
-  /** The replica's disk is replaced by an older copy, which it cannot detect. */
+  /** Called when the replica's disk is replaced by an older copy, which the replica cannot detect. */
   rolledBack?(id: ReplicaId): void;
-  /** The same, with all batches of it. */
+  /** Called with the log that a power loss would leave now, and with all of its batches. */
   audited?(replica: WatchedReplica, log: PartitionLog, batches: readonly RecordBatch[]): void;
   acknowledged?(leader: WatchedReplica, first: Offset, batch: RecordBatch): void;
   read?(leader: WatchedReplica, batches: readonly RecordBatch[]): void;
-  /** A leader was confirmed. When it was asked, the log was committed up to `committedBefore`. */
+  /**
+   * Called when a quorum confirmed a leader. `committedBefore` is the commit offset when the confirmation was
+   * requested.
+   */
   confirmed?(leader: WatchedReplica, committedBefore: Offset): void;
 }

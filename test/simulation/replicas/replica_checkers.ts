@@ -1,5 +1,5 @@
 import { acknowledgedCommitted } from "./checkers/acknowledged_committed.ts";
-import { committedStays } from "./checkers/commit_durability.ts";
+import { commitDurability } from "./checkers/commit_durability.ts";
 import { confirmedIsNewest } from "./checkers/confirmed_is_newest.ts";
 import { durableSurvives } from "./checkers/durable_survives.ts";
 import { epochStored } from "./checkers/epoch_stored.ts";
@@ -18,14 +18,16 @@ import { readyLeaders } from "./checkers/ready_leaders.ts";
 import { sameCommits } from "./checkers/same_commits.ts";
 import { sameContent } from "./checkers/same_content.ts";
 import { visibleEnd } from "./checkers/visible_end.ts";
-import { startByTrims } from "./checkers/log_start_offset.ts";
+import { logStartOffset } from "./checkers/log_start_offset.ts";
 import { storedOnce } from "./checkers/stored_once.ts";
-import { trueAnswers } from "./checkers/valid_append_replies.ts";
-import { trueSnapshots } from "./checkers/valid_snapshots.ts";
+import { validAppendReplies } from "./checkers/valid_append_replies.ts";
+import { validSnapshots } from "./checkers/valid_snapshots.ts";
 import type { Ledger } from "./ledger.ts";
 import type { ReplicaChecker } from "./replica_checker.ts";
 
-/** All that must hold of a replicated partition, by the invariants' numbers. Each run makes its own. */
+/**
+ * The invariants of a replicated partition, ordered by invariant number. Each run creates its own checker instances.
+ */
 export const REPLICA_CHECKERS: readonly ((ledger: Ledger) => ReplicaChecker)[] = [
   oneLeader,
   leaderOnlyAppends,
@@ -36,10 +38,10 @@ export const REPLICA_CHECKERS: readonly ((ledger: Ledger) => ReplicaChecker)[] =
   oneVote,
   offsetsInOrder,
   majorityCommits,
-  committedStays,
+  commitDurability,
   acknowledgedCommitted,
-  trueAnswers,
-  trueSnapshots,
+  validAppendReplies,
+  validSnapshots,
   oneChangeOfVoters,
   idsUsedOnce,
   confirmedIsNewest,
@@ -48,7 +50,7 @@ export const REPLICA_CHECKERS: readonly ((ledger: Ledger) => ReplicaChecker)[] =
   sameContent,
   storedOnce,
   readsCommitted,
-  startByTrims,
+  logStartOffset,
   historiesReplayed,
   durableSurvives,
 ];

@@ -1,4 +1,7 @@
-/** A host with one replica of the partition: the broker's own log, votes, driver and partition, and nothing above them. */
+/**
+ * A host with one replica of the partition. It runs the broker's real log, vote store, Raft driver and `LocalReplica`,
+ * without the layers above them.
+ */
 import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
 import { overwrite } from "../../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
@@ -25,7 +28,7 @@ import type { ReplicasWorld } from "./replicas_world.ts";
 import { WatchedReplica } from "./watched_replica.ts";
 
 const GROUP = { id: "orders-0", name: "orders-0" };
-const ROTTEN_PAGE = new Uint8Array(BLOCK_BYTES).fill(0xaa);
+const CORRUPT_PAGE = new Uint8Array(BLOCK_BYTES).fill(0xaa);
 
 export interface RunningReplica {
   readonly engine: OpenEngine;
@@ -37,22 +40,25 @@ export interface RunningReplica {
 export class ReplicaHost extends Host<RunningReplica> {
   readonly node: NodeId;
   readonly #world: ReplicasWorld;
-  /** What the next start makes on an empty disk; null: the replica is there. */
-  #makes: "first" | "later" | null;
-  /** The epoch of the last message that this process has sent. */
-  #toldEpoch = -1;
-  /** Of the running process. It exists before `running` does, while a corrupt replica waits for a leader. */
+  /** The kind of replica that the next startup creates on the empty disk, or null if the replica exists. */
+  #toCreate: "first" | "later" | null;
+  /** The epoch of the last message that this process sent. */
+  #sentEpoch = -1;
+  /**
+   * The Raft driver of the current process. It exists before `running` is set, while a corrupt replica waits for a
+   * leader.
+   */
   driver: RaftDriver | null = null;
-  /** Its files may be corrupt. Cleared when they are replaced by a rebuild. */
+  /** Whether the host's files may be corrupt. Cleared when a rebuild replaces them. */
   isCorrupt = false;
-  /** The replica of the newest process that has opened this disk. */
+  /** The replica of the latest process that opened this disk. */
   latest: WatchedReplica | null = null;
 
-  constructor(world: ReplicasWorld, node: NodeId, makes: "first" | "later") {
+  constructor(world: ReplicasWorld, node: NodeId, toCreate: "first" | "later") {
     super(world, `n${node}`);
     this.#world = world;
     this.node = node;
-    this.#makes = makes;
+    this.#toCreate = toCreate;
   }
 
   get isLeading(): boolean {
@@ -65,7 +71,7 @@ export class ReplicaHost extends Host<RunningReplica> {
 
   override kill(): void {
     super.kill();
-    this.#world.network.tellStopped(this);
+    this.#world.network.notifyStopped(this);
   }
 
   loseDisk(): void {
@@ -73,13 +79,13 @@ export class ReplicaHost extends Host<RunningReplica> {
     this.volume = new Volume();
     this.isCorrupt = false;
     this.latest = null;
-    this.#makes = "later";
+    this.#toCreate = "later";
     this.start();
   }
 
   /**
-   * Shows the checkers the log that a power loss of this moment would leave. It takes no virtual time. A host with
-   * corrupt files is skipped, unless all its records were read since (`isVerified`).
+   * Passes the checkers the log that a power loss would leave now. This takes no virtual time. A host with corrupt
+   * files is skipped, unless all its records have been read since (`isVerified`).
    */
   async audit(random: SimulatedRandom, { isVerified = false } = {}): Promise<void> {
     if (this.running === null || (this.isCorrupt && !isVerified)) return;
@@ -89,7 +95,8 @@ export class ReplicaHost extends Host<RunningReplica> {
     image.capacityBytes = Infinity;
     const options = { clock: new YieldingClock(), commits: false };
     const { log } = await engine.open(new SimulatedDisk(image), settings, options).catch((thrown: unknown) => {
-      // Reading does not find corruption below the log start. A start may, and then the replica is rebuilt.
+      // Reads cannot detect corruption below the log start offset. Recovery may detect it, and the replica is then
+      // rebuilt.
       if (this.isCorrupt && isCorruption(thrown)) return { log: null };
       throw thrown;
     });
@@ -100,8 +107,8 @@ export class ReplicaHost extends Host<RunningReplica> {
       if (read.length === 0) break;
       batches.push(...read);
     }
-    this.#world.tell((checker) => checker.recovered?.(watched, log, false));
-    this.#world.tell((checker) => checker.audited?.(watched, log, batches));
+    this.#world.notifyCheckers((checker) => checker.recovered?.(watched, log, false));
+    this.#world.notifyCheckers((checker) => checker.audited?.(watched, log, batches));
   }
 
   protected async open(process: SimulatedProcess): Promise<RunningReplica> {
@@ -109,9 +116,9 @@ export class ReplicaHost extends Host<RunningReplica> {
     const [world, node] = [this.#world, this.node];
     const { log: settings, cacheBytes } = world.configuration;
     this.driver = null;
-    if (this.#makes !== null) await this.#make(this.#makes);
+    if (this.#toCreate !== null) await this.#create(this.#toCreate);
     const votes = await this.#openVotes(disk, false);
-    this.#toldEpoch = -1;
+    this.#sentEpoch = -1;
     let watched: WatchedReplica | null = null;
     const peers = {
       hasCapacity: (to: NodeId) => world.network.reaches(this, world.hostOf(to)),
@@ -119,11 +126,15 @@ export class ReplicaHost extends Host<RunningReplica> {
         if (!disk.isHalted) this.#send(watched, to, joined(slices));
       },
     };
-    const leaderHeard = Promise.withResolvers<void>();
+    const leaderContacted = Promise.withResolvers<void>();
     const driver = this.driver = new RaftDriver({
-      ...{ node, clock, random, peers, votes: this.#watchVotes(votes, () => watched) },
-      // A replica that found corruption while it ran is rebuilt by the next process.
-      onRebuild: () => watched === null ? leaderHeard.resolve() : void world.guard(() => this.#restart(votes)),
+      node,
+      clock,
+      random,
+      peers,
+      votes: this.#watchVotes(votes, () => watched),
+      // A replica that detects corruption at runtime is rebuilt by the next process.
+      onRebuild: () => watched === null ? leaderContacted.resolve() : void world.guard(() => this.#restart(votes)),
       onError: (error) => error.code === "internal" ? world.fail(error.cause) : undefined,
     });
     const openLog = () => {
@@ -136,7 +147,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     });
     if (engine === null) {
       driver.markCorrupt(GROUP.id, 0);
-      await leaderHeard.promise;
+      await leaderContacted.promise;
       engine = await this.#rebuild(process, votes).then(openLog).catch((thrown: unknown) => {
         // The new files were corrupted too. The next process starts over.
         this.needsRestart ||= this.isCorrupt;
@@ -145,11 +156,16 @@ export class ReplicaHost extends Host<RunningReplica> {
     }
     const stored = votes.get(GROUP.id)!;
     watched = this.latest = new WatchedReplica(world, { node, incarnation: stored.incarnation }, engine.log, stored);
-    const join = (nodes: readonly NodeId[]) => watched!.rule = driver.join(GROUP, engine.log, nodes);
+    const join = (nodes: readonly NodeId[]) => watched!.commitPolicy = driver.join(GROUP, engine.log, nodes);
     const replica = new LocalReplica(engine.log, {
-      ...{ node, topic: "orders", partition: 0, clock, flushIntervalMs: 1, join },
+      node,
+      topic: "orders",
+      partition: 0,
+      clock,
+      flushIntervalMs: 1,
+      join,
       settings: { durability: "fsync", log: settings },
-      ...(world.hosts.length === 1 ? {} : { rule: join(world.members) }),
+      ...(world.hosts.length === 1 ? {} : { commitPolicy: join(world.members) }),
     });
     return { engine, driver, replica, watched };
   }
@@ -157,7 +173,7 @@ export class ReplicaHost extends Host<RunningReplica> {
   protected async close({ engine, driver, replica, watched }: RunningReplica): Promise<void> {
     await driver.transferLeadership(LIMITS.raftElectionMs);
     watched.isClosed = true;
-    await replica.close(new SentinelError("not_leader", "The node stops"));
+    await replica.close(new SentinelError("not_leader", "The node is shutting down"));
     await engine.close();
   }
 
@@ -169,7 +185,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     this.start();
   }
 
-  /** The steps of `PartitionStore.rebuild`, without the quarantine. */
+  /** Performs the steps of `PartitionStore.rebuild`, except for the quarantine. */
   async #rebuild({ disk, clock }: SimulatedProcess, votes: VoteStore): Promise<void> {
     const { configuration: { engine, log }, probes } = this.#world;
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "corrupt" });
@@ -180,18 +196,18 @@ export class ReplicaHost extends Host<RunningReplica> {
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "suspect" });
   }
 
-  /** In no time: crashes while a replica is made belong to the world of whole clusters. */
-  async #make(when: "first" | "later"): Promise<void> {
+  /** Creates the replica in zero virtual time. The cluster world covers crashes during replica creation. */
+  async #create(when: "first" | "later"): Promise<void> {
     const { configuration: { engine, log }, members, random } = this.#world;
-    this.#makes = null;
+    this.#toCreate = null;
     const disk = new SimulatedDisk(this.volume);
     await (await engine.open(disk, log, { clock: new YieldingClock(), isNew: true })).close();
     const stored = when === "first" ? firstReplica(members) : newReplica(random);
     await (await this.#openVotes(disk, true)).put(GROUP.id, stored);
-    this.#world.tell((checker) => checker.made?.({ node: this.node, incarnation: stored.incarnation }));
+    this.#world.notifyCheckers((checker) => checker.created?.({ node: this.node, incarnation: stored.incarnation }));
   }
 
-  /** A replica may take another id while it runs. */
+  /** Wraps the vote store to detect when a running replica takes a new id. */
   #watchVotes(votes: VoteStore, current: () => WatchedReplica | null): VoteStore {
     const world = this.#world;
     const put: VoteStore["put"] = (group, stored) => {
@@ -199,7 +215,7 @@ export class ReplicaHost extends Host<RunningReplica> {
       if (watched !== null && stored.incarnation !== watched.id.incarnation) {
         watched.become({ node: this.node, incarnation: stored.incarnation });
         world.ledger.replicas.set(watched.name, watched);
-        world.tell((checker) => checker.made?.(watched.id));
+        world.notifyCheckers((checker) => checker.created?.(watched.id));
         world.probes.sometimes("a learner was behind a dropped tombstone");
       }
       return votes.put(group, stored);
@@ -211,27 +227,30 @@ export class ReplicaHost extends Host<RunningReplica> {
     const world = this.#world;
     for (const { fromIncarnation, toIncarnation: incarnation, message } of decodeRaftFrame(frame)) {
       const sent = { to: { node, incarnation }, message };
-      if (watched !== null) world.tell((checker) => checker.sent?.(watched, sent));
+      if (watched !== null) world.notifyCheckers((checker) => checker.sent?.(watched, sent));
       if (
-        message.kind === "Present" || ("isPreVote" in message ? message.isPreVote : message.epoch === this.#toldEpoch)
+        message.kind === "Present" || ("isPreVote" in message ? message.isPreVote : message.epoch === this.#sentEpoch)
       ) continue;
-      this.#toldEpoch = message.epoch;
+      this.#sentEpoch = message.epoch;
       const id = { node: this.node, incarnation: fromIncarnation };
       void world.guard(async () => {
         const durable = await this.#durableVote();
-        world.tell((checker) => checker.promised?.(id, sent.to, message, durable));
+        world.notifyCheckers((checker) => checker.promised?.(id, sent.to, message, durable));
       });
     }
     world.network.send(this, world.hostOf(node), frame);
   }
 
-  /** What a start would find if a power loss took everything pending, and one of the two copies were rotten. */
+  /**
+   * Returns the vote that recovery would find if a power loss dropped all unsynced writes and one of the two copies
+   * were corrupt.
+   */
   async #durableVote(): Promise<StoredVote | null> {
     const { random } = this.#world;
     const image = afterPowerLoss(this.volume, { kind: "all-lost" });
     const position = random.below(2) * BLOCK_BYTES;
     // The other copy may be corrupt already.
-    if (!this.#world.victims.has(this)) overwrite(image, `${DATA_PATH}/${NODE_STATE_FILE}`, position, ROTTEN_PAGE);
+    if (!this.#world.victims.has(this)) overwrite(image, `${DATA_PATH}/${NODE_STATE_FILE}`, position, CORRUPT_PAGE);
     return (await this.#openVotes(new SimulatedDisk(image), false)).get(GROUP.id);
   }
 

@@ -1,4 +1,4 @@
-/** An idempotent producer: it sends what is not acknowledged again and again, to anybody who says that he leads. */
+/** An idempotent producer. It resends unacknowledged batches to any replica that claims to be the leader. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -16,9 +16,12 @@ export class ReplicaProducer {
   readonly #world: ReplicasWorld;
   readonly #producerId: bigint;
   #sequence = 0;
-  /** The newest in which a batch was acknowledged: as Kafka's clients, it goes back to no older leader. */
+  /**
+   * The highest epoch in which a batch was acknowledged. Like Kafka's clients, the producer never returns to an older
+   * leader.
+   */
   #epoch = 0;
-  #unanswered: RecordBatch[] = [];
+  #unacknowledged: RecordBatch[] = [];
 
   constructor(world: ReplicasWorld, id: number) {
     this.#world = world;
@@ -26,18 +29,18 @@ export class ReplicaProducer {
   }
 
   get isDone(): boolean {
-    return this.#unanswered.length === 0;
+    return this.#unacknowledged.length === 0;
   }
 
-  /** One batch more, if there is room for it. Some records are tombstones. */
-  make(random: SimulatedRandom): void {
-    if (this.#unanswered.length === LIMITS.producerBatchesMax) return;
+  /** Creates one more batch, unless the in-flight limit is reached. Some records are tombstones. */
+  createBatch(random: SimulatedRandom): void {
+    if (this.#unacknowledged.length === LIMITS.producerBatchesMax) return;
     const producer = { producerId: this.#producerId, producerEpoch: 0, baseSequence: this.#sequence };
     const records = Array.from({ length: random.between(1, 3) }, () => {
       const value = bytesOf(`${this.#producerId}:${this.#sequence++}`);
       return { key: bytesOf(`k${random.skewed(2, KEYS)}`), value: random.chance(1, 4) ? null : value, headers: [] };
     });
-    this.#unanswered.push(buildRecordBatch(records, { nowMs: NOW_MS, ...producer }));
+    this.#unacknowledged.push(buildRecordBatch(records, { nowMs: NOW_MS, ...producer }));
   }
 
   send({ replica, watched }: RunningReplica): void {
@@ -45,24 +48,24 @@ export class ReplicaProducer {
     const { epoch } = replica;
     if (epoch < this.#epoch) return;
     try {
-      for (const batch of this.#unanswered) {
+      for (const batch of this.#unacknowledged) {
         const { first, acknowledged, original } = replica.append([new RecordBatch(batch.bytes.slice())]);
-        world.probes.sometimes("a batch that was sent again was found in the log", original !== undefined);
+        world.probes.sometimes("a retried batch was deduplicated", original !== undefined);
         acknowledged.then(() => {
-          world.tell((checker) => checker.acknowledged?.(watched, first, batch));
+          world.notifyCheckers((checker) => checker.acknowledged?.(watched, first, batch));
           world.probes.sometimes("a batch was acknowledged");
           this.#epoch = Math.max(this.#epoch, epoch);
-          this.#unanswered = this.#unanswered.filter(({ baseSequence }) => baseSequence > batch.baseSequence);
-        }, (thrown) => this.#refused(thrown));
+          this.#unacknowledged = this.#unacknowledged.filter(({ baseSequence }) => baseSequence > batch.baseSequence);
+        }, (thrown) => this.#onRejected(thrown));
       }
     } catch (thrown) {
-      this.#refused(thrown);
+      this.#onRejected(thrown);
     }
   }
 
-  #refused(thrown: unknown): void {
+  #onRejected(thrown: unknown): void {
     if (!(thrown instanceof SentinelError)) return this.#world.fail(thrown);
     this.lastFailure = thrown.message;
-    if (!thrown.definition.retryable) this.#world.violate("I21", `a batch is refused for good: ${thrown.message}`);
+    if (!thrown.definition.retryable) this.#world.violate("I21", `a batch was permanently rejected: ${thrown.message}`);
   }
 }

@@ -1,4 +1,4 @@
-/** The configuration that a seed draws first for a run of one partition's replicas. */
+/** The swarm configuration of a replicas run, drawn from the seed before anything else. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { LogSettings } from "../../../src/storage/partition_log.ts";
 import { COMPACTION } from "../../storage/compaction/compaction_fixture.ts";
@@ -9,10 +9,10 @@ import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
 import { REPLICA_FAULTS } from "./replica_faults.ts";
 
 export interface ReplicasConfiguration extends HostsConfiguration {
-  /** Replicas with which the partition begins, and hosts that there are for it. */
+  /** The initial number of replicas. `hostsMax` is the number of hosts available for reassignments. */
   readonly replicas: number;
   readonly hostsMax: number;
-  /** Virtual time of clients and faults, before everything heals. */
+  /** Virtual time during which clients and faults are active, before all faults are healed. */
   readonly durationMs: number;
   readonly producers: number;
   readonly thinkMs: number;
@@ -20,25 +20,32 @@ export interface ReplicasConfiguration extends HostsConfiguration {
   readonly engine: LogEngine;
   readonly log: LogSettings;
   readonly cacheBytes: number;
-  /** One of so many frames is lost, and one comes again later. */
+  /** One in this many frames is lost, and another one is delivered a second time later. */
   readonly lossOneIn: number;
 }
 
-/** What a named scenario fixes. `replicas` fixes nothing. */
+/** The settings that each named scenario overrides. `replicas` overrides none. */
 export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfiguration>>> = {
   "replicas": {},
   "replicas-one": { replicas: 1, hostsMax: 1 },
   "replicas-three": { replicas: 3, hostsMax: 3 },
   "replicas-corruption": {
-    ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300 },
+    replicas: 3,
+    hostsMax: 3,
+    faultEveryMs: 300,
     faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "cut off", "power of all", "leader taken for dead"],
   },
   "replicas-growth": {
-    ...{ replicas: 1, hostsMax: 3, faultEveryMs: 150 },
+    replicas: 1,
+    hostsMax: 3,
+    faultEveryMs: 150,
     faults: ["move", CORRUPTION, CORRUPTION, "cut one way", "cut off"],
   },
   "replicas-leaders": {
-    ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300, thinkMs: 40 },
+    replicas: 3,
+    hostsMax: 3,
+    faultEveryMs: 300,
+    thinkMs: 40,
     faults: ["hand-over", "leader taken for dead", "leader taken for dead", "cut one way", "crash at an effect"],
   },
 };

@@ -1,6 +1,6 @@
 /**
- * The light world: one partition on one to five hosts, without the brokers around it. A seed costs a small part of a whole
- * cluster's, and the checkers see every append, cut, commit and message.
+ * The replicas world: one partition on one to five hosts, without the surrounding brokers. A run is much cheaper than a
+ * cluster run, and the checkers see every append, truncation, commit and message.
  */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
@@ -13,14 +13,14 @@ import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { FrameNetwork } from "./frame_network.ts";
 import { entriesUpTo, Ledger, nameOf } from "./ledger.ts";
-import { playReplicas } from "./run_replicas.ts";
+import { runReplicas } from "./run_replicas.ts";
 import type { ReplicaChecker } from "./replica_checker.ts";
 import { REPLICA_CHECKERS } from "./replica_checkers.ts";
 import { REPLICA_FAULTS } from "./replica_faults.ts";
 import { ReplicaHost, type RunningReplica } from "./replica_host.ts";
 import { drawReplicas, type ReplicasConfiguration } from "./replicas_swarm.ts";
 
-/** What must happen in some run of a batch, see `probes.ts`. */
+/** Probes that must fire at least once in a batch of runs. See `probes.ts`. */
 export const REPLICAS_PROBES = [
   ...HOST_PROBES,
   ...Object.keys(REPLICA_FAULTS),
@@ -28,32 +28,35 @@ export const REPLICAS_PROBES = [
   "a replica started as a suspect",
   "a replica was restored from an old copy",
   "a batch was acknowledged",
-  "a batch that was sent again was found in the log",
-  "two replicas took themselves for the leader",
-  "a follower cut its log",
-  "a log began anew",
+  "a retried batch was deduplicated",
+  "two replicas claimed leadership",
+  "a follower truncated its log",
+  "a log was reset",
   "the voters changed",
-  "a replica was made again",
-  "a partition that stood alone got company",
+  "a replica was recreated",
+  "a standalone partition became replicated",
   "a learner was behind a dropped tombstone",
-  "a trim was answered",
+  "a trim succeeded",
   "a leader was confirmed",
   "compaction removed records",
-  "a majority went on while the others stayed broken",
+  "a majority made progress despite a permanent fault",
 ];
 
 export class ReplicasWorld extends HostsRun {
   readonly configuration: ReplicasConfiguration;
   readonly probes = new Probes(REPLICAS_PROBES);
-  /** All that have or had a replica. */
+  /** All hosts that have or had a replica. */
   readonly hosts: ReplicaHost[];
   readonly network: FrameNetwork = new FrameNetwork(this);
   readonly ledger: Ledger;
-  /** The nodes that should have replicas. */
+  /** The nodes to which the partition is assigned. */
   members: readonly NodeId[];
-  /** When a replica was last lost with its disk. */
+  /** The time at which a replica last lost its disk. */
   lostMs = -Infinity;
-  /** Hosts that have had corruption in this run. It may stay undetected for long, so they remain a minority throughout. */
+  /**
+   * Hosts with injected corruption in this run. Corruption can stay undetected for a long time, so they must remain a
+   * minority throughout.
+   */
   readonly victims = new Set<ReplicaHost>();
   readonly #firstVoters: VoterSet;
   readonly #checkers: readonly ReplicaChecker[];
@@ -69,25 +72,25 @@ export class ReplicasWorld extends HostsRun {
     this.#firstVoters = firstReplica(this.members).voters;
     this.hosts = this.members.map((node) => new ReplicaHost(this, node, "first"));
     this.ledger = new Ledger("compaction" in configuration.log);
-    this.#checkers = REPLICA_CHECKERS.map((make) => make(this.ledger));
+    this.#checkers = REPLICA_CHECKERS.map((create) => create(this.ledger));
     this.#afterEachEvent = this.#checkers.filter(({ stepped }) => stepped !== undefined);
   }
 
-  play(): Promise<void> {
-    return playReplicas(this);
+  run(): Promise<void> {
+    return runReplicas(this);
   }
 
-  look(): void {
+  checkInvariants(): void {
     for (const { running } of this.hosts) {
       if (running === null) continue;
       for (const checker of this.#afterEachEvent) checker.stepped!(running.watched, running.replica);
     }
   }
 
-  /** Shows something to each checker. */
-  tell(show: (checker: ReplicaChecker) => void): void {
+  /** Passes an event to every checker. */
+  notifyCheckers(notify: (checker: ReplicaChecker) => void): void {
     try {
-      for (const checker of this.#checkers) show(checker);
+      for (const checker of this.#checkers) notify(checker);
     } catch (thrown) {
       this.fail(thrown);
     }
@@ -97,37 +100,43 @@ export class ReplicasWorld extends HostsRun {
     return this.hosts.find((host) => host.node === node)!;
   }
 
-  /** Those that would answer a client as the leader: there may be old ones among them. */
+  /** The replicas that would serve a client as the leader. Stale leaders may be among them. */
   get leaders(): RunningReplica[] {
     return this.hosts.filter((host) => host.isLeading && !host.process!.events.isStopped).map((host) => host.running!)
       .filter(({ watched }) => !watched.isClosed);
   }
 
-  /** Whether the members are the voters, no other change is under way, and each has all that is committed. */
+  /**
+   * Whether the assigned nodes are the voters, no voter change is in progress, and every replica has all committed
+   * records.
+   */
   get isHealthy(): boolean {
     const replicas = this.members.map((node) => this.hostOf(node).running?.watched);
     const names = replicas.map((replica) => replica?.name).sort().join();
     const last = this.ledger.committed.at(-1);
-    return last !== undefined && replicas.some((replica) => replica?.rule?.isLeader ?? true) &&
+    return last !== undefined && replicas.some((replica) => replica?.commitPolicy?.isLeader ?? true) &&
       replicas.every((replica) =>
-        replica?.voters.map(nameOf).sort().join() === names && replica.rule?.members?.isCommitted !== false &&
-        replica.epoch === last.epoch && replica.rule?.isSuspect !== true && replica.log.failure === null &&
+        replica?.voters.map(nameOf).sort().join() === names && replica.commitPolicy?.members?.isCommitted !== false &&
+        replica.epoch === last.epoch && replica.commitPolicy?.isSuspect !== true && replica.log.failure === null &&
         this.ledger.isDurableOn(replica.id, last)
       );
   }
 
-  /** Whether the members are the committed voters, with no change or lost disk pending. Some may be down or behind. */
+  /**
+   * Whether the assigned nodes are the committed voters, with no voter change or lost disk pending. Some may be down or
+   * lagging.
+   */
   get hasStableVoters(): boolean {
     const replicas = this.members.map((node) => this.hostOf(node).latest);
     const names = replicas.map((replica) => replica?.name).sort().join();
     return replicas.every((replica) =>
-      replica?.voters.map(nameOf).sort().join() === names && replica.rule?.members?.isCommitted === true
+      replica?.voters.map(nameOf).sort().join() === names && replica.commitPolicy?.members?.isCommitted === true
     );
   }
 
   /**
-   * How many replicas can be corrupt and still be a minority, whatever becomes of the pending changes of voters. A
-   * replica need not know yet that the newest voter set is committed.
+   * The number of replicas that can be corrupt and still be a minority, regardless of how pending voter changes end. A
+   * replica may not know yet that the newest voter set is committed.
    */
   get corruptionsMax(): number {
     const committed = entriesUpTo(this.ledger.committed.at(-1)).findLast(({ voters }) => voters !== null);
@@ -139,7 +148,7 @@ export class ReplicasWorld extends HostsRun {
     return isPending || hasLostDisk ? 0 : (Math.min(voters.length, this.members.length) - 1) >> 1;
   }
 
-  /** The partition should be on these nodes from now on. */
+  /** Reassigns the partition to `nodes`. */
   assign(nodes: readonly NodeId[]): void {
     this.members = nodes;
     for (const node of nodes.filter((node) => !this.hosts.some((host) => host.node === node))) {
@@ -150,20 +159,20 @@ export class ReplicasWorld extends HostsRun {
     for (const host of this.hosts) host.process?.events.sleep(() => host.running?.replica.setMembers(this.members));
   }
 
-  /** The files of this node's log are about to follow a cut or a reset: a power loss on the way is tried. */
+  /** Schedules simulated power losses while the node applies a truncation or a reset to its log files. */
   auditSoon(node: NodeId): void {
     const host = this.hostOf(node);
     const audit = (): void => void this.guard(() => host.audit(this.#audits));
     for (const syncs of [1, 5]) {
-      this.scheduler.after(this.#audits.below(syncs * host.pace.timing.syncUs), "audit", audit);
+      this.scheduler.after(this.#audits.below(syncs * host.latency.timing.syncUs), "audit", audit);
     }
   }
 
-  /** A line for each replica. */
+  /** Returns one status line per replica. */
   describe(): string {
     return this.hosts.map(({ name, running }) => {
-      if (running === null) return `\n${name} does not run`;
-      const { name: id, epoch, rule, voters, log } = running.watched;
+      if (running === null) return `\n${name} is down`;
+      const { name: id, epoch, commitPolicy: rule, voters, log } = running.watched;
       return `\n${id}: epoch ${epoch}, leader ${rule?.leader}, voters ${
         voters.map(nameOf)
       }, offsets ${log.startOffset} ` +

@@ -1,4 +1,4 @@
-/** One replica during the life of one process. Whatever changes its log is shown to the checkers. */
+/** One replica during the lifetime of one process. Every change to its log is reported to the checkers. */
 import type { Epoch, ReplicaId } from "../../../src/base/ids.ts";
 import type { CommitPolicy } from "../../../src/cluster/commit_policy.ts";
 import type { VoterSet } from "../../../src/raft/raft_log.ts";
@@ -9,11 +9,11 @@ import type { ReplicasWorld } from "./replicas_world.ts";
 
 export class WatchedReplica {
   id: ReplicaId;
-  /** The id as text. */
+  /** The id as a string. */
   name: string;
   readonly log: PartitionLog;
-  /** Null: it stands alone. */
-  rule: CommitPolicy | null = null;
+  /** Null for a standalone replica. */
+  commitPolicy: CommitPolicy | null = null;
   isClosed = false;
   readonly #firstVoters: VoterSet;
 
@@ -25,7 +25,7 @@ export class WatchedReplica {
     const before = world.ledger.replicas.get(this.name);
     const isSuspect = stored.integrity !== undefined;
     world.probes.sometimes("a replica started as a suspect", isSuspect);
-    if (before !== undefined) world.tell((checker) => checker.recovered?.(before, log, isSuspect));
+    if (before !== undefined) world.notifyCheckers((checker) => checker.recovered?.(before, log, isSuspect));
     if (before !== undefined) world.ledger.restarted(before);
     world.ledger.replicas.set(this.name, this);
     this.#watch(world);
@@ -37,12 +37,12 @@ export class WatchedReplica {
   }
 
   get epoch(): Epoch {
-    return this.rule?.epoch ?? 0;
+    return this.commitPolicy?.epoch ?? 0;
   }
 
-  /** It was elected, and may not be ready yet. */
-  get leads(): boolean {
-    return this.rule?.leader === this.id.node;
+  /** Whether the replica is the elected leader. It may not be ready to serve yet. */
+  get isElectedLeader(): boolean {
+    return this.commitPolicy?.leader === this.id.node;
   }
 
   get voters(): VoterSet {
@@ -54,31 +54,31 @@ export class WatchedReplica {
     const { appendAsLeader, appendAsFollower, truncateFrom, commitTo, resetTo } = log;
     log.appendAsLeader = (batch, epoch) => {
       const entry = world.ledger.entryFor(log, batch, epoch);
-      if (log.failure === null) world.tell((checker) => checker.proposes?.(this, entry));
+      if (log.failure === null) world.notifyCheckers((checker) => checker.proposes?.(this, entry));
       const appended = appendAsLeader.call(log, batch, epoch);
       world.ledger.add(entry);
       world.probes.sometimes("the voters changed", entry.voters !== null);
-      world.probes.sometimes("a partition that stood alone got company", entry.before?.epoch === 0 && epoch > 0);
+      world.probes.sometimes("a standalone partition became replicated", entry.before?.epoch === 0 && epoch > 0);
       return appended;
     };
     log.appendAsFollower = (batches) => {
       appendAsFollower.call(log, batches);
-      for (const batch of batches) world.tell((checker) => checker.copied?.(this, batch));
+      for (const batch of batches) world.notifyCheckers((checker) => checker.copied?.(this, batch));
     };
     log.truncateFrom = (offset) => {
-      world.probes.sometimes("a follower cut its log", this.rule !== null);
-      world.tell((checker) => checker.truncates?.(this, offset));
+      world.probes.sometimes("a follower truncated its log", this.commitPolicy !== null);
+      world.notifyCheckers((checker) => checker.truncates?.(this, offset));
       truncateFrom.call(log, offset);
       world.auditSoon(this.id.node);
     };
     log.commitTo = (offset) => {
       if (offset <= log.committedOffset) return;
-      world.tell((checker) => checker.commits?.(this, offset));
+      world.notifyCheckers((checker) => checker.commits?.(this, offset));
       world.ledger.commit(this, offset);
       commitTo.call(log, offset);
     };
     log.resetTo = (snapshot) => {
-      world.probes.sometimes("a log began anew");
+      world.probes.sometimes("a log was reset");
       resetTo.call(log, snapshot);
       world.auditSoon(this.id.node);
     };

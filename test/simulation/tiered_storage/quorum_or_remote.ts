@@ -1,4 +1,4 @@
-/** Looks into the disks and the store themselves: no broker is asked. */
+/** Inspects the simulated disks and the object store directly, bypassing the brokers. */
 import type { SimulatedStore } from "../../../adapters/simulation/object_store.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
 import {
@@ -18,10 +18,10 @@ const decoder = new TextDecoder();
 const recordsOfObjects = new WeakMap<Uint8Array, readonly string[]>();
 
 /**
- * Each record that a client knows to be committed is synced on `majority` disks, or is in an object that the manifest
- * names. Returns whether one is on no disk.
+ * Checks that every record that a client knows to be committed is either synced on `majority` disks or stored in an
+ * object listed in the manifest. Returns whether any record exists only in the object store.
  */
-export function majorityOrBucket(
+export function checkQuorumOrRemote(
   partition: PartitionHistory,
   volumes: readonly Volume[],
   majority: number,
@@ -32,7 +32,7 @@ export function majorityOrBucket(
     segmentsIn(store, partition).flatMap(({ name }) => {
       const { bytes } = store.objects.get(`${folderOf(partition.topicId, partition.partition)}${name}.log`) ?? {};
       if (bytes === undefined) {
-        throw new Violation("I18", `${partition.name}: the manifest names ${name}, which is missing`);
+        throw new Violation("I18", `${partition.name}: the manifest lists ${name}, which is missing`);
       }
       if (!recordsOfObjects.has(bytes)) {
         recordsOfObjects.set(bytes, recordsIn(bytes));
@@ -40,16 +40,19 @@ export function majorityOrBucket(
       return recordsOfObjects.get(bytes)!;
     }),
   );
-  let isOffDisks = false;
+  let isRemoteOnly = false;
   for (const [offset, value] of partition.records) {
     const record = `${offset} ${value}`;
     const copies = disks.filter((disk) => disk.has(record)).length;
     if (copies < majority && !uploaded.has(record)) {
-      throw new Violation("I18", `${partition.name}: offset ${offset} is on ${copies} disks, and not in the bucket`);
+      throw new Violation(
+        "I18",
+        `${partition.name}: offset ${offset} is on ${copies} disks and not in the object store`,
+      );
     }
-    isOffDisks ||= copies === 0;
+    isRemoteOnly ||= copies === 0;
   }
-  return isOffDisks;
+  return isRemoteOnly;
 }
 
 export function segmentsIn(store: SimulatedStore, { name, topicId, partition }: PartitionHistory): UploadedSegment[] {
@@ -67,7 +70,7 @@ function recordsOnDisk(volume: Volume, { name }: PartitionHistory): string[] {
   );
 }
 
-/** `<offset> <value>` of each record before the first bad batch. */
+/** Returns `<offset> <value>` for each record before the first invalid batch. */
 function recordsIn(bytes: Uint8Array): string[] {
   const found: string[] = [];
   for (let position = 0;;) {

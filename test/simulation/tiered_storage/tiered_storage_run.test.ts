@@ -5,15 +5,15 @@ import { deepTest } from "../../test_size.ts";
 import { runScript, StrayFailures } from "../run_script.ts";
 import { scriptOf } from "../script.ts";
 
-deepTest("mutant: a leader that takes everything for uploaded is found", async () => {
+deepTest("tiered storage simulation detects a mutant leader that treats all segments as uploaded", async () => {
   const endOffset = Object.getOwnPropertyDescriptor(RemotePartition.prototype, "endOffset")!;
   Object.defineProperty(RemotePartition.prototype, "endOffset", { configurable: true, get: () => Infinity });
   try {
     for (let seed = 1; seed <= 30; seed += 1) {
       const { violation } = await runScript(scriptOf(seed, "bucket"), immediateMacrotask, new StrayFailures());
-      if (violation?.message.includes("and not in the bucket")) return;
+      if (violation?.message.includes("and not in the object store")) return;
     }
-    assert.fail("no seed has found it");
+    assert.fail("no seed detected the mutant");
   } finally {
     Object.defineProperty(RemotePartition.prototype, "endOffset", endOffset);
   }

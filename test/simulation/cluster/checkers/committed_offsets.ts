@@ -1,23 +1,26 @@
 import { Violation } from "../../observation.ts";
 
-/** I30: a group's committed position never goes back, and is never one that nobody has sent. */
-export class GroupPosition {
+/**
+ * Committed offsets (I30): a group's committed offset never decreases, and never exceeds the highest offset that was
+ * sent.
+ */
+export class CommittedOffsetChecker {
   readonly group: string;
-  /** The last one that was acknowledged or shown. */
+  /** The highest offset that was acknowledged or fetched. */
   known = 0;
-  /** The largest that was sent: it may take effect at any time. */
+  /** The highest offset that was sent. Its commit may take effect at any time. */
   sent = 0;
-  /** Commits that were not acknowledged: a node may still pass one on, after later ones. */
-  readonly underWay = new Set<number>();
+  /** Unacknowledged commits. A node may still forward one of them after later commits. */
+  readonly inFlight = new Set<number>();
 
   constructor(group: string) {
     this.group = group;
   }
 
-  /** `least`: what was known when the question was sent. */
-  show(node: string, offset: number, least: number): void {
-    if ((offset < least && !this.underWay.has(offset)) || offset > this.sent) {
-      throw new Violation("I30", `${this.group}: ${node} says ${offset}, committed were ${least} to ${this.sent}`);
+  /** Checks an offset that `node` returned. `least` is the value of `known` when the request was sent. */
+  observe(node: string, offset: number, least: number): void {
+    if ((offset < least && !this.inFlight.has(offset)) || offset > this.sent) {
+      throw new Violation("I30", `${this.group}: ${node} returned ${offset}, expected ${least} to ${this.sent}`);
     }
     this.known = Math.max(this.known, offset);
   }

@@ -2,8 +2,9 @@ import type { PartitionLog } from "../../../../src/storage/partition_log.ts";
 import { Violation } from "../../observation.ts";
 
 /**
- * I5: the replicas of a partition never differ below the commit offset. Reads every committed batch of every log.
- * Batches without records are skipped: they stand for offsets that a replica did not get because they were trimmed.
+ * Equal logs (I5): the replicas of a partition never differ below the commit offset. Reads every committed batch of
+ * every log. Skips batches with missing records, which stand in for offsets that were trimmed before the replica could
+ * fetch them.
  */
 export async function assertEqualLogs(group: string, logs: ReadonlyMap<string, PartitionLog>): Promise<void> {
   const seen = new Map<number, { readonly host: string; readonly batch: string }>();

@@ -1,12 +1,15 @@
 import { Violation } from "../../observation.ts";
 
-/** I14: two nodes that have applied the same records of the metadata log know the same topics. */
-export class EqualTables {
-  /** What was known at each offset, and by whom first. */
+/** Metadata convergence (I14): nodes that have applied the metadata log up to the same offset have identical topics. */
+export class MetadataConvergence {
+  /** The topics at each metadata offset, and the first host that reported them. */
   readonly #known = new Map<number, { readonly host: string; readonly topics: string }>();
 
-  /** Whether another node had the same offset. `topics`: all that `host` knows of them at this offset, as text. */
-  look(host: string, metadataOffset: number, topics: string): boolean {
+  /**
+   * Checks `topics`, the serialized topic metadata of `host` at this offset. Returns whether it was compared with
+   * another host's.
+   */
+  observe(host: string, metadataOffset: number, topics: string): boolean {
     const known = this.#known.get(metadataOffset);
     if (known === undefined) this.#known.set(metadataOffset, { host, topics });
     else if (known.topics !== topics) {

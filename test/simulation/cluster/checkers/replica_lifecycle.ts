@@ -1,38 +1,41 @@
 import type { NodeId, Offset } from "../../../../src/base/ids.ts";
 import { Violation } from "../../observation.ts";
 
-/** A replica as it is now, or as it was when its process ended. */
-export interface SeenReplica {
+/** The current state of a replica, or its last state if its process has exited. */
+export interface ReplicaState {
   readonly node: NodeId;
   readonly isVoter: boolean;
   readonly endOffset: Offset;
-  /** Committed, and durable here. */
+  /** The offset up to which the log is both committed and locally durable. */
   readonly keptOffset: Offset;
-  /** The newest voter set that it knows to be committed, and where that ends in the log. */
+  /** The newest voter set that the replica knows to be committed, and the end offset of its control batch. */
   readonly voters: { readonly nodes: readonly NodeId[]; readonly endOffset: Offset };
 }
 
-/** I14: a replica goes only when the committed voters are without it, and no voter comes back without its records. */
-export class ReplicaLives {
-  readonly #seen = new Map<string, (() => SeenReplica)[]>();
+/**
+ * Replica lifecycle (I14): a replica is removed only after a committed voter set excludes it, and a voter never returns
+ * with an empty log.
+ */
+export class ReplicaLifecycle {
+  readonly #seen = new Map<string, (() => ReplicaState)[]>();
 
-  opened(group: string, look: () => SeenReplica): void {
-    const now = look();
+  opened(group: string, getState: () => ReplicaState): void {
+    const now = getState();
     const before = this.#all(group).findLast(({ node }) => node === now.node);
     if (now.isVoter && now.endOffset === 0 && (before?.keptOffset ?? 0) > 0) {
-      throw new Violation("I14", `node ${now.node} has made its replica of ${group} again, as a voter`);
+      throw new Violation("I14", `node ${now.node} recreated its replica of ${group} as an empty voter`);
     }
-    this.#seen.set(group, [...this.#seen.get(group) ?? [], look]);
+    this.#seen.set(group, [...this.#seen.get(group) ?? [], getState]);
   }
 
-  /** Its node gives it up, and its topic lives on. */
+  /** Called when a node removes its replica of a topic that still exists. */
   removed(group: string, node: NodeId): void {
     const [newest] = this.#all(group).map(({ voters }) => voters).sort((one, other) => other.endOffset - one.endOffset);
     if (!newest!.nodes.includes(node)) return;
-    throw new Violation("I14", `node ${node} removes its replica of ${group}, whose voters are ${newest!.nodes}`);
+    throw new Violation("I14", `node ${node} removed its replica of ${group}, but the voters are ${newest!.nodes}`);
   }
 
-  #all(group: string): SeenReplica[] {
-    return (this.#seen.get(group) ?? []).map((look) => look());
+  #all(group: string): ReplicaState[] {
+    return (this.#seen.get(group) ?? []).map((getState) => getState());
   }
 }

@@ -2,20 +2,24 @@ import { Violation } from "../../observation.ts";
 import type { Ledger } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I10: nothing that is committed anywhere is cut, and a start takes nothing for committed that is not. */
-export function committedStays(ledger: Ledger): ReplicaChecker {
+/**
+ * Commit durability (I10): a committed record is never truncated, and recovery never treats an uncommitted record as
+ * committed.
+ */
+export function commitDurability(ledger: Ledger): ReplicaChecker {
   return {
     truncates({ name, log, epoch }, offset) {
-      // A late message of an old leader may cut what only a later one has committed, without this replica.
+      // A delayed message from an old leader may truncate records that only a later leader committed, without this
+      // replica.
       const isCommitted = [...ledger.committedIn].some(([by, upTo]) => by <= epoch && upTo > offset);
       if (isCommitted && ledger.before(log, offset + 1) === ledger.committed[offset]) {
-        throw new Violation("I10", `${name} cuts its log at ${offset}, which is committed`);
+        throw new Violation("I10", `${name} truncates its log at committed offset ${offset}`);
       }
     },
     recovered({ name }, log) {
       const offset = log.committedOffset;
       if (offset <= ledger.committed.length && ledger.before(log, offset) === ledger.committed[offset - 1]) return;
-      throw new Violation("I10", `${name} has a checkpoint at ${offset}, above what is committed`);
+      throw new Violation("I10", `${name} recovered commit offset ${offset}, beyond the committed log`);
     },
   };
 }

@@ -1,14 +1,17 @@
 import { Violation } from "../../observation.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I15, linearizable reads: a leader that was confirmed knows all that was committed before it was asked. */
+/**
+ * Linearizable reads (I15): a leader confirmed by a quorum knows everything that was committed before the confirmation
+ * was requested.
+ */
 export function confirmedIsNewest(): ReplicaChecker {
   return {
     confirmed({ name, log: { committedOffset } }, committedBefore) {
       if (committedOffset >= committedBefore) return;
       throw new Violation(
         "I15",
-        `${name} says that the log ends at ${committedOffset}, after ${committedBefore} was committed`,
+        `${name} reports commit offset ${committedOffset}, but ${committedBefore} was already committed`,
       );
     },
   };

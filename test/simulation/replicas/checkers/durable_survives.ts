@@ -3,8 +3,8 @@ import { type Ledger, nameOf } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
 /**
- * I43: what is below `durableOffset` is in the log that any crash of that moment leaves. Only injected corruption may
- * remove it, and then the replica must have noticed.
+ * I43: every record below `durableOffset` survives any crash. Only injected corruption may remove it, and then the
+ * replica must have detected the loss.
  */
 export function durableSurvives(ledger: Ledger): ReplicaChecker {
   const rolledBack = new Set<string>();
@@ -16,7 +16,7 @@ export function durableSurvives(ledger: Ledger): ReplicaChecker {
       if (log.endOffset >= offset && ledger.before(log, offset) === ledger.before(before, offset)) return;
       throw new Violation(
         "I43",
-        `${name} was durable up to ${offset}, and a start finds another log, up to ${log.endOffset}`,
+        `${name} was durable up to ${offset}, but recovered a different log that ends at ${log.endOffset}`,
       );
     },
   };

@@ -3,7 +3,9 @@ import { Violation } from "../../observation.ts";
 import { nameOf } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I6: a replica's epoch is durable before anybody hears of it, and never falls, also over a crash. */
+/**
+ * I6: a replica persists its epoch before sending it in a message, and the epoch never decreases, even across a crash.
+ */
 export function epochStored(): ReplicaChecker {
   const stored = new Map<string, Epoch>();
   return {
@@ -11,10 +13,12 @@ export function epochStored(): ReplicaChecker {
     promised(from, _to, message, durable) {
       const name = nameOf(from);
       const epoch = durable?.epoch ?? -1;
-      if (epoch < (stored.get(name) ?? 0)) throw new Violation("I6", `the stored epoch of ${name} fell to ${epoch}`);
+      if (epoch < (stored.get(name) ?? 0)) {
+        throw new Violation("I6", `the stored epoch of ${name} decreased to ${epoch}`);
+      }
       stored.set(name, Math.max(message.epoch, stored.get(name) ?? 0));
       if (message.epoch <= epoch) return;
-      throw new Violation("I6", `${name} sends ${message.kind} of epoch ${message.epoch}, and has stored ${epoch}`);
+      throw new Violation("I6", `${name} sent ${message.kind} in epoch ${message.epoch}, but stored ${epoch}`);
     },
   };
 }

@@ -5,19 +5,19 @@ import { entriesUpTo, type Entry, type Ledger, nameOf, votersUpTo } from "../led
 import type { ReplicaChecker } from "../replica_checker.ts";
 
 /**
- * I27: what a log knows of epochs, voters and producers is what a replay of all its batches gives, also of those that
- * it has trimmed or never had.
+ * I27: a log's epoch, voter and producer state equals the result of replaying all of its batches, including batches
+ * that it has trimmed or never received.
  */
 export function historiesReplayed(ledger: Ledger): ReplicaChecker {
   const proposed: Entry[] = [];
   const check = (name: string, log: PartitionLog): void => {
     const entries = entriesUpTo(ledger.before(log, log.endOffset));
-    const due = votersUpTo(entries.at(-1));
+    const expected = votersUpTo(entries.at(-1));
     const voters = log.epochs.voterSets.at(-1)?.voters.map(nameOf).join();
-    if (due !== undefined && voters !== due) {
-      throw new Violation("I27", `${name} has the voters ${voters}, and not ${due}`);
+    if (expected !== undefined && voters !== expected) {
+      throw new Violation("I27", `${name} has voters ${voters}, expected ${expected}`);
     }
-    // One that catches up is told only of each producer's last batches.
+    // A replica that is catching up receives only the latest batches of each producer.
     if (
       log.endOffset < ledger.committed.length || ledger.before(log, ledger.committed.length) !== ledger.committed.at(-1)
     ) return;
@@ -25,10 +25,13 @@ export function historiesReplayed(ledger: Ledger): ReplicaChecker {
       if (producerId === null) continue;
       const known = log.producers.get(producerId, 0)?.batches.at(-1)?.baseOffset;
       if (known === baseOffset) continue;
-      // A snapshot lacks a batch behind which its leader had so many more: nobody sends that one again.
+      // A snapshot omits a batch once the leader has `producerBatchesMax` later ones from that producer, which then
+      // never retries it.
       const later = proposed.filter((entry) => entry.producerId === producerId && entry.sequence > sequence);
-      if (known === undefined && baseOffset < ledger.trimAsked && later.length >= LIMITS.producerBatchesMax) continue;
-      throw new Violation("I27", `${name} has the last batch of producer ${producerId} at ${known}, not ${baseOffset}`);
+      if (known === undefined && baseOffset < ledger.trimRequested && later.length >= LIMITS.producerBatchesMax) {
+        continue;
+      }
+      throw new Violation("I27", `${name} has producer ${producerId}'s last batch at ${known}, expected ${baseOffset}`);
     }
   };
   return {
@@ -37,9 +40,11 @@ export function historiesReplayed(ledger: Ledger): ReplicaChecker {
       const wrong = batches.find((batch) =>
         batch.recordCount > 0 && log.epochAt(batch.lastOffset) !== batch.leaderEpoch
       );
-      if (wrong !== undefined) throw new Violation("I27", `${replica.name} has a wrong epoch for ${wrong.lastOffset}`);
+      if (wrong !== undefined) {
+        throw new Violation("I27", `${replica.name} has the wrong epoch for ${wrong.lastOffset}`);
+      }
       if (replica.log.failure === null) check(replica.name, replica.log);
     },
-    recovered: ({ name }, log) => check(`after a start ${name}`, log),
+    recovered: ({ name }, log) => check(`after recovery ${name}`, log),
   };
 }

@@ -3,16 +3,16 @@ import { Violation } from "../../observation.ts";
 import type { Ledger } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I4, leader completeness: a leader has all that was committed in earlier epochs. */
+/** Leader completeness (I4): a leader has every record that was committed in earlier epochs. */
 export function leaderCompleteness(ledger: Ledger): ReplicaChecker {
   const seen = new Set<Epoch>();
   return {
-    stepped({ leads, epoch, name, log }) {
+    stepped({ isElectedLeader: leads, epoch, name, log }) {
       if (!leads || seen.has(epoch)) return;
       seen.add(epoch);
       for (const [earlier, offset] of ledger.committedIn) {
         if (earlier >= epoch || ledger.before(log, offset) === ledger.committed[offset - 1]) continue;
-        throw new Violation("I4", `${name} leads epoch ${epoch}, and lacks what was committed up to ${offset}`);
+        throw new Violation("I4", `${name} leads epoch ${epoch} but lacks records committed up to ${offset}`);
       }
     },
   };

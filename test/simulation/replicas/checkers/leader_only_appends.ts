@@ -2,13 +2,16 @@ import { Violation } from "../../observation.ts";
 import type { Ledger } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I2: a leader never takes back or replaces what it has appended, since others may have it. */
+/**
+ * Leader append-only (I2): a leader never truncates or overwrites its own records, because followers may already have
+ * them.
+ */
 export function leaderOnlyAppends(ledger: Ledger): ReplicaChecker {
   return {
-    truncates({ leads, name }, offset) {
-      if (leads) throw new Violation("I2", `${name} leads, and cuts its log at ${offset}`);
+    truncates({ isElectedLeader: leads, name }, offset) {
+      if (leads) throw new Violation("I2", `leader ${name} truncates its log at ${offset}`);
     },
-    proposes({ rule, name }, { epoch, baseOffset }) {
+    proposes({ commitPolicy: rule, name }, { epoch, baseOffset }) {
       if (rule === null || ledger.at(epoch, baseOffset) === undefined) return;
       throw new Violation("I2", `${name} appends at ${baseOffset} for the second time in epoch ${epoch}`);
     },

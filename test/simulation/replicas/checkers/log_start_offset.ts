@@ -2,12 +2,15 @@ import { Violation } from "../../observation.ts";
 import type { Ledger } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I26: a log begins later only as far as somebody has asked for. */
-export function startByTrims(ledger: Ledger): ReplicaChecker {
+/** I26: the log start offset never advances beyond the highest requested trim. */
+export function logStartOffset(ledger: Ledger): ReplicaChecker {
   return {
     stepped({ name }, { startOffset }) {
-      if (startOffset <= ledger.trimAsked) return;
-      throw new Violation("I26", `${name} begins at ${startOffset}, and nobody trimmed beyond ${ledger.trimAsked}`);
+      if (startOffset <= ledger.trimRequested) return;
+      throw new Violation(
+        "I26",
+        `${name} starts at ${startOffset}, but the highest requested trim is ${ledger.trimRequested}`,
+      );
     },
   };
 }

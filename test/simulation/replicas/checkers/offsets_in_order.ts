@@ -4,15 +4,15 @@ import { Violation } from "../../observation.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
 /**
- * I8: durable ≤ written ≤ end, start ≤ committed ≤ end, and what is committed does not fall while a process lives,
- * unless its log begins anew.
+ * I8: durable ≤ written ≤ end, and start ≤ committed ≤ end. Within one process, the commit offset decreases only when
+ * the log is reset.
  */
 export function offsetsInOrder(): ReplicaChecker {
   const seen = new Map<PartitionLog, { readonly committed: Offset; readonly resets: number }>();
   return {
     stepped({ name, log }) {
       const { startOffset: start, committedOffset: committed, durableOffset, writtenOffset, endOffset, resets } = log;
-      // A log that has failed drops what it could not write, also where others have committed it.
+      // A failed log drops the records that it could not write, even if other replicas have committed them.
       const isInOrder = durableOffset <= writtenOffset && writtenOffset <= endOffset && start <= committed &&
         (committed <= endOffset || log.failure !== null);
       if (!isInOrder) {
@@ -21,7 +21,7 @@ export function offsetsInOrder(): ReplicaChecker {
       }
       const before = seen.get(log);
       if (before?.resets === resets && committed < before.committed) {
-        throw new Violation("I8", `${name} had committed up to ${before.committed}, and now up to ${committed}`);
+        throw new Violation("I8", `the commit offset of ${name} decreased from ${before.committed} to ${committed}`);
       }
       if (before?.committed !== committed || before.resets !== resets) seen.set(log, { committed, resets });
     },

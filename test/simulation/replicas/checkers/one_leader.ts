@@ -1,13 +1,13 @@
 import { Violation } from "../../observation.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I1, election safety: an epoch has one leader at most. */
+/** Election safety (I1): each epoch has at most one leader. */
 export function oneLeader(): ReplicaChecker {
   const leaders: string[] = [];
   return {
-    stepped({ leads, epoch, name }) {
+    stepped({ isElectedLeader: leads, epoch, name }) {
       if (!leads || (leaders[epoch] ??= name) === name) return;
-      throw new Violation("I1", `${leaders[epoch]} and ${name} lead epoch ${epoch}`);
+      throw new Violation("I1", `${leaders[epoch]} and ${name} both lead epoch ${epoch}`);
     },
   };
 }

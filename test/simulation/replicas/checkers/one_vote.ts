@@ -2,7 +2,7 @@ import { Violation } from "../../observation.ts";
 import { nameOf } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I7: a replica votes once in an epoch, and its vote is durable before anybody hears of it. */
+/** I7: a replica votes for at most one candidate per epoch, and persists its vote before sending it. */
 export function oneVote(): ReplicaChecker {
   const votes = new Map<string, string>();
   return {
@@ -15,7 +15,7 @@ export function oneVote(): ReplicaChecker {
       if ((votes.get(voter) ?? chosen) !== chosen) throw new Violation("I7", `${voter} votes twice`);
       votes.set(voter, chosen);
       if (durable?.epoch === message.epoch && (durable.votedFor === null || nameOf(durable.votedFor) !== chosen)) {
-        throw new Violation("I7", `${voter} votes for ${chosen}, and has not stored that`);
+        throw new Violation("I7", `${voter} votes for ${chosen} without persisting the vote`);
       }
     },
   };

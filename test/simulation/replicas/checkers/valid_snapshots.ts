@@ -4,7 +4,7 @@ import { type Ledger, nameOf, votersUpTo } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
 /** I13: a snapshot has the epoch and the voters of the committed log at its offset. */
-export function trueSnapshots(ledger: Ledger): ReplicaChecker {
+export function validSnapshots(ledger: Ledger): ReplicaChecker {
   return {
     sent({ name }, { message }) {
       if (message.kind !== "InstallSnapshot" || message.snapshot.startOffset === 0) return;

@@ -7,15 +7,15 @@ import type { ReplicaChecker } from "../replica_checker.ts";
  * record, or is the log start offset. It never decreases for a client that does not return to an older epoch.
  */
 export function visibleEnd(ledger: Ledger): ReplicaChecker {
-  let shown = { epoch: 0, offset: 0 };
+  let exposed = { epoch: 0, offset: 0 };
   return {
     stepped({ name, isClosed }, served) {
-      if (isClosed || !served.isLeader || served.epoch < shown.epoch) return;
+      if (isClosed || !served.isLeader || served.epoch < exposed.epoch) return;
       const { epoch, startOffset, highWatermark, visibleHighWatermark: offset } = served;
-      if (offset < shown.offset) {
-        throw new Violation("I24", `${name} reports the visible end ${offset}, after ${shown.offset} was reported`);
+      if (offset < exposed.offset) {
+        throw new Violation("I24", `${name} reports the visible end ${offset}, after ${exposed.offset} was reported`);
       }
-      shown = { epoch, offset };
+      exposed = { epoch, offset };
       let expected = highWatermark;
       while (expected > startOffset && ledger.committed[expected - 1]!.records.length === 0) expected -= 1;
       if (offset !== expected) {
