@@ -14,7 +14,7 @@ import {
 } from "../metadata/metadata_log.ts";
 import { NodeRegistry } from "../metadata/node_registry.ts";
 import { ProducerIdAllocator } from "../metadata/producer_ids.ts";
-import { isInBucket } from "../metadata/topic_config.ts";
+import { isTiered } from "../metadata/topic_config.ts";
 import { TopicTable } from "../metadata/topic_table.ts";
 import { TopicChangeValidator } from "../partitions/controller/topic_change_validator.ts";
 import { TopicController } from "../partitions/controller/topic_controller.ts";
@@ -49,7 +49,7 @@ export async function openStorage(
   { disk, clock, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
-  { cluster, onError, log, onFirstAcl, ruleOf, tier }: BrokerHooks,
+  { cluster, onError, log, onFirstAcl, commitPolicyOf, tier }: BrokerHooks,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
@@ -70,7 +70,11 @@ export async function openStorage(
     memtableBytes: settings.treeMemtableBytes,
     ...errorHook,
   });
-  const replicated = { member, pastOf: tier?.pastOf, ...(ruleOf === undefined ? {} : { ruleOf }) };
+  const replicated = {
+    member,
+    createRemoteLog: tier?.createRemoteLog,
+    ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
+  };
   const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree: lsmStore, log, ...replicated });
   let topics: TopicRegistry | null = null;
   try {
@@ -83,7 +87,7 @@ export async function openStorage(
       metadata,
       clock,
       random,
-      asks: settings.secretFile !== undefined,
+      isAuthRequired: settings.secretFile !== undefined,
       ...(onFirstAcl === undefined ? {} : { onFirstAcl }),
     });
     const configDefaults = {
@@ -106,13 +110,13 @@ export async function openStorage(
       tables.apply(records);
       local.follow();
     });
-    const tiered = settings.bucket === undefined ? [...table.entries()].find(isInBucket) : undefined;
+    const tiered = settings.bucket === undefined ? [...table.entries()].find(isTiered) : undefined;
     if (tiered) {
       throw new SentinelError("invalid_config", `Topic ${tiered.name} uses tiered storage: start with --bucket`);
     }
     if (tier !== undefined) tier.topics = topics;
     const report = await local.open();
-    metadata.keepShort(tables);
+    metadata.enableSnapshots(tables);
     if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
     return { topics, metadata, producerIds, security, member, nodes, lsmStore, state, report };
   } catch (thrown) {

@@ -76,8 +76,13 @@ export async function recoverUnsafely(
   try {
     const plan = await withStorage(platform, settings, node, async (storage) => planOf(storage, node, lost));
     if (!await confirm(plan)) return null;
-    const goesOnAlone = (voters: readonly NodeId[]): boolean => isOnlySurvivor(plan, voters);
-    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => applyPlan(platform, storage, plan));
+    const becomesSoleVoter = (voters: readonly NodeId[]): boolean => isOnlySurvivor(plan, voters);
+    await withStorage(
+      platform,
+      settings,
+      { ...node, becomesSoleVoter },
+      (storage) => applyPlan(platform, storage, plan),
+    );
     return plan;
   } finally {
     await lock.release();
@@ -131,7 +136,7 @@ function planOf(
   const partitions = [...topics.values()].flatMap(({ replicas }) => replicas)
     .filter((replica) => !replica.isLeader && isOnlySurvivor(loss, votersOf(replica)))
     .map((replica) => ({ topic: replica.topic, partition: replica.partition, kept: keptOf(replica) }));
-  return { clusterId, ...loss, isListComplete: metadata.unsureRecords === 0, partitions };
+  return { clusterId, ...loss, isListComplete: metadata.uncommittedRecords === 0, partitions };
 }
 
 function keptOf(replica: Replica): Offset | "no_replica" | "corrupt" {

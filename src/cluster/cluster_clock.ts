@@ -3,19 +3,19 @@ import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Peers } from "./peers.ts";
 
-/** A frame is `T`, which no frame of Raft's begins with, and the sender's wall clock as a float of 64 bits. */
+/** A clock frame is the byte `T`, which never starts a Raft frame, followed by the sender's wall time as a float64. */
 const FIRST_BYTE = 0x54;
 const FRAME_BYTES = 9;
 
 /**
- * The clock for all that deletes by age. Its wall time is this node's, unless that is far from the middle one of all nodes'
- * (of two: the earlier). So one clock that jumps deletes nothing.
+ * The clock for everything that deletes data by age. It returns this node's wall time unless that is far from the
+ * median of all nodes (the earlier time if there are two), so a jump of a single clock deletes nothing.
  */
 export class ClusterClock implements Clock {
   readonly #own: Clock;
   readonly #peers: Pick<Peers, "send">;
   #others: readonly NodeId[];
-  /** Each other node's wall time as it was told last, less the monotonic time here. */
+  /** For each peer: its last reported wall time minus the local monotonic time at which the report arrived. */
   readonly #offsetsMs = new Map<NodeId, number>();
   #cancel: Cancel = () => {};
 
@@ -29,8 +29,8 @@ export class ClusterClock implements Clock {
     const [ownMs, monotonicMs] = [this.#own.nowMs(), this.#own.monotonicMs()];
     const times = [ownMs];
     for (const offsetMs of this.#offsetsMs.values()) times.push(Math.floor(monotonicMs + offsetMs));
-    const middleMs = times.sort((one, other) => one - other)[(times.length - 1) >> 1]!;
-    return Math.abs(ownMs - middleMs) <= LIMITS.clockSkewMsMax ? ownMs : middleMs;
+    const medianMs = times.sort((one, other) => one - other)[(times.length - 1) >> 1]!;
+    return Math.abs(ownMs - medianMs) <= LIMITS.clockSkewMsMax ? ownMs : medianMs;
   }
 
   monotonicMs(): number {
@@ -46,10 +46,10 @@ export class ClusterClock implements Clock {
     for (const node of this.#offsetsMs.keys()) if (!others.includes(node)) this.#offsetsMs.delete(node);
   }
 
-  /** Tells the others this node's time again and again, until `stop`. */
+  /** Sends this node's wall time to all peers periodically, until `stop` is called. */
   start(): void {
     this.#cancel = this.after(LIMITS.clockSyncIntervalMs, () => {
-      for (const node of this.#others) this.tell(node);
+      for (const node of this.#others) this.sendTime(node);
       this.start();
     });
   }
@@ -58,13 +58,13 @@ export class ClusterClock implements Clock {
     this.#cancel();
   }
 
-  tell(to: NodeId): void {
+  sendTime(to: NodeId): void {
     const frame = new Uint8Array(FRAME_BYTES).fill(FIRST_BYTE);
     new DataView(frame.buffer).setFloat64(1, this.#own.nowMs());
     this.#peers.send(to, [frame]);
   }
 
-  /** False: the frame is none of these. */
+  /** Returns false if the frame is not a clock frame. */
   receive(from: NodeId, frame: Uint8Array): boolean {
     if (frame[0] !== FIRST_BYTE || frame.length !== FRAME_BYTES) return false;
     const wallMs = new DataView(frame.buffer, frame.byteOffset).getFloat64(1);

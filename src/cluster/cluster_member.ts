@@ -1,4 +1,4 @@
-/** This node's part in the cluster: its replicas' groups and votes, and what it knows of the other nodes. */
+/** This node's cluster state: the Raft groups and votes of its replicas, and its view of the other nodes. */
 import { PlatformError } from "../base/errors.ts";
 import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -20,7 +20,7 @@ export interface ClusterMemberOptions extends Pick<RaftDriverOptions, "onError" 
   readonly random: Random;
 }
 
-/** A partition and the nodes that have its replicas, the preferred leader first. */
+/** A partition and its assigned nodes, preferred leader first. */
 export interface ReplicatedPartition {
   readonly topic: string;
   readonly topicId: string;
@@ -58,49 +58,49 @@ export class ClusterMember {
     const others = founders.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
-    // After a crash the metadata are older than they were: a leader would undo the moves that it has forgotten.
-    const knowsMembers = (): boolean => this.#metadata?.isCurrent ?? true;
+    // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.
+    const isAssignmentCurrent = (): boolean => this.#metadata?.isCurrent ?? true;
     const onRebuild = (group: string): void => this.onRebuild(group);
     const isAbandoned = (node: NodeId): boolean => this.#removed.includes(node) && !peers.isUp(node);
-    const hooks = { knowsMembers, onRebuild, isAbandoned };
+    const hooks = { isAssignmentCurrent, onRebuild, isAbandoned };
     this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, votes, peers });
   }
 
-  /** The nodes that take new replicas: all of the cluster but those that leave it. */
+  /** The nodes that can be assigned new replicas: all except those being removed. */
   get nodes(): readonly NodeId[] {
     return this.#nodes;
   }
 
-  /** Nodes have come or gone. */
-  setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], gone: readonly NodeId[]): void {
+  /** Updates the cluster membership after a node has joined or been removed. */
+  setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], removed: readonly NodeId[]): void {
     this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id));
-    this.#removed = [...leaving, ...gone];
+    this.#removed = [...leaving, ...removed];
     const others = nodes.filter(({ id }) => id !== this.node);
     this.view.setOthers(others);
     this.clusterClock.setOthers(others.map(({ id }) => id));
-    this.#cluster.setNodes(nodes, gone);
+    this.#cluster.setNodes(nodes, removed);
   }
 
-  /** Begins to hear the other nodes. `onCall` does what another node asks for. */
+  /** Starts receiving from peers. `onCall` handles their RPC requests. */
   begin({ onCall, onJoin }: Pick<PeerEvents, "onCall" | "onJoin">): void {
     this.clusterClock.start();
     this.#cluster.begin({
-      onFrame: (from, frame, lease) => {
+      onFrame: (from, frame, refCount) => {
         if (!this.view.receive(from, frame) && !this.clusterClock.receive(from, frame)) {
-          this.#driver.receive(from, frame, lease);
+          this.#driver.receive(from, frame, refCount);
         }
       },
       onCall,
       onJoin,
       onConnected: (node) => {
-        this.clusterClock.tell(node);
-        this.view.reportProgress(node);
+        this.clusterClock.sendTime(node);
+        this.view.sendFullState(node);
       },
       onStopped: (node) => this.#driver.nodeStopped(node),
     });
   }
 
-  /** Whether this node came into a cluster that there was: it begins with nothing that the others have. */
+  /** Whether this node joined an existing cluster, and therefore started without any of its data. */
   get hasJoined(): boolean {
     return this.#cluster.directory.hasJoined === true;
   }
@@ -116,53 +116,53 @@ export class ClusterMember {
   }
 
   /**
-   * Makes an open log a replica of its group. Null: it is the only replica, and always was. `began`: see
-   * `RaftDriver.join`.
+   * Adds an open log to its Raft group. Returns null if the partition has never had another replica and needs no Raft.
+   * For `initialNodes`, see `RaftDriver.join`.
    */
   join(
     { topic, topicId, partition, nodes }: ReplicatedPartition,
     log: PartitionLog,
-    began: readonly NodeId[] = nodes,
+    initialNodes: readonly NodeId[] = nodes,
   ): CommitPolicy | null {
     const group = { id: partitionName(topicId, partition), name: partitionName(topic, partition) };
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
-    const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
-    if (isAlone && epoch === 0 && log.epochs.latest <= 0) return null;
-    if (this.#cluster.goesOnAlone !== undefined) this.#recover(group.id, log, nodes.length === 0);
-    const rule = this.#driver.join(group, log, nodes, began);
-    // Only the metadata log joins without nodes: it names them itself.
-    if (nodes.length === 0) this.#metadata = rule;
-    return rule;
+    const isSoleReplica = nodes.length === 1 && nodes[0] === this.node && (voters ?? initialNodes).length === 1;
+    if (isSoleReplica && epoch === 0 && log.epochs.latest <= 0) return null;
+    if (this.#cluster.becomesSoleVoter !== undefined) this.#recover(group.id, log, nodes.length === 0);
+    const policy = this.#driver.join(group, log, nodes, initialNodes);
+    // Only the metadata log joins without an assignment, because it stores its own.
+    if (nodes.length === 0) this.#metadata = policy;
+    return policy;
   }
 
-  /** Appends what no leader would: a voter set that no majority of the old one has agreed to. */
+  /** Unsafe recovery: appends a voter set that no majority of the previous voters has agreed to. */
   #recover(group: string, log: PartitionLog, isMetadata: boolean): void {
     const { epoch, votedFor, incarnation, voters, minEndOffset = 0 } = this.#votes.get(group)!;
     const raftLog = new ReplicatedLog(log, voters, this.#clock);
-    const isAlone = this.#cluster.goesOnAlone!(raftLog.voters.map(({ node }) => node));
+    const isSoleReplica = this.#cluster.becomesSoleVoter!(raftLog.voters.map(({ node }) => node));
     // Other partitions stop waiting for a node when it is removed, but removing it needs a controller.
-    if (isAlone || isMetadata) {
+    if (isSoleReplica || isMetadata) {
       // The operator has accepted this log as it is. If the write fails, the recovery can be repeated.
-      const accepted = { epoch, votedFor, incarnation, voters, minEndOffset: isAlone ? 0 : minEndOffset };
+      const accepted = { epoch, votedFor, incarnation, voters, minEndOffset: isSoleReplica ? 0 : minEndOffset };
       this.#votes.put(group, accepted).catch((thrown: unknown) => {
         if (!(thrown instanceof PlatformError)) throw thrown;
       });
     }
-    if (!isAlone) return;
+    if (!isSoleReplica) return;
     raftLog.appendVoters(Math.max(epoch, log.epochs.latest) + LIMITS.recoveryEpochs, [{
       node: this.node,
       incarnation,
     }]);
   }
 
-  /** Tells the other nodes when this one leads the partition. */
+  /** Notifies the other nodes whenever this node becomes the partition's leader or resigns. */
   announce({ topicId, partition }: ReplicatedPartition, replica: Replica): void {
-    const tell = (): void => {
+    const onRoleChange = (): void => {
       if (replica.leader === null) this.view.resign(topicId, partition, replica.epoch);
       this.view.lead(topicId, partition, replica.isLeader ? replica.epoch : null);
     };
-    replica.onRole.add(tell);
-    if (replica.isLeader) tell();
+    replica.onRole.add(onRoleChange);
+    if (replica.isLeader) onRoleChange();
   }
 
   /** See `RaftDriver.hasCaughtUp`. */
@@ -176,7 +176,7 @@ export class ClusterMember {
     return this.#driver.transferLeadership(msMax);
   }
 
-  /** Ends all connections. */
+  /** Closes all peer connections. */
   async close(): Promise<void> {
     this.clusterClock.stop();
     this.#driver.close();

@@ -1,44 +1,44 @@
 /**
- * What the nodes that are up tell each other: how clients reach them, and which partitions they lead. It is never written
- * down, and only a hint: a request that follows a wrong one is refused.
+ * Soft state that live nodes broadcast to each other: their client endpoints and the partitions they lead. It is never
+ * persisted and is only a hint: a node rejects a request that was routed by a stale entry.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import { type Epoch, type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { PeerAddress, Peers } from "./peers.ts";
 
-/** A node as clients should reach it. */
+/** A node's advertised endpoints. */
 export interface NodeDescription {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
   /** `http://host:port`, or null without an HTTP listener. */
   readonly http: string | null;
-  /** What the clients of its other binary ports are told. */
+  /** The advertised addresses of the node's additional binary listeners. */
   readonly listeners?: readonly NamedAddress[];
 }
 
-/** The node that leads a partition, and since which epoch. */
+/** A partition's leader and its leader epoch. */
 export interface LeaderHint {
   readonly node: NodeId;
   readonly epoch: Epoch;
 }
 
 /** Topic id, partition and epoch of a partition that the sender leads. */
-type Lead = readonly [string, PartitionId, Epoch];
+type Leadership = readonly [string, PartitionId, Epoch];
 
-/** A message, as JSON. */
-interface News {
-  /** Null: clients cannot reach the sender yet. */
+/** The message that nodes exchange, encoded as JSON. */
+interface Announcement {
+  /** Null if the sender does not accept client connections yet. */
   readonly node: Omit<NodeDescription, "id"> | null;
-  readonly leads: readonly Lead[];
-  /** What it has given up without a successor. */
-  readonly resigned: readonly Lead[];
-  /** The sender hands over what it leads, and then stops. */
+  readonly leads: readonly Leadership[];
+  /** Partitions whose leadership the sender gave up without a known successor. */
+  readonly resigned: readonly Leadership[];
+  /** The sender is transferring its leaderships and will then shut down. */
   readonly isStopping: boolean;
 }
 
-/** The first byte of a message: `{`, which no frame of Raft's begins with. */
+/** An announcement starts with `{`, which never starts a Raft frame. */
 const FIRST_BYTE = 0x7b;
 
 export class ClusterView {
@@ -50,9 +50,9 @@ export class ClusterView {
   readonly #nodes = new Map<NodeId, NodeDescription>();
   readonly #leaders = new Map<string, LeaderHint>();
   readonly #stopping = new Set<NodeId>();
-  /** What this node leads, by the partition's name here. */
-  readonly #led = new Map<string, Lead>();
-  #untold: Lead[] = [];
+  /** The partitions that this node leads, keyed by `<topic id>-<partition>`. */
+  readonly #led = new Map<string, Leadership>();
+  #unannounced: Leadership[] = [];
 
   constructor(node: NodeId, others: readonly PeerAddress[], peers: Pick<Peers, "send" | "isUp">) {
     this.#node = node;
@@ -60,13 +60,13 @@ export class ClusterView {
     this.setOthers(others);
   }
 
-  /** The other nodes of the cluster. How clients reach a new one is guessed until it says so. */
+  /** Sets the peers. A new peer's client endpoint is derived from its peer address until it announces one. */
   setOthers(others: readonly PeerAddress[]): void {
     this.#others = others.map(({ id }) => id);
     for (const { id, address } of others) {
       if (!this.#nodes.has(id)) this.#nodes.set(id, { id, ...clientAddressOf(address), http: null });
     }
-    this.#changed();
+    this.#notifyChange();
   }
 
   /** This node first, then the others that are up. */
@@ -76,7 +76,7 @@ export class ClusterView {
     return own === undefined ? others : [own, ...others];
   }
 
-  /** Those that cannot be reached, as they were known last. */
+  /** The unreachable nodes, with their last known endpoints. */
   get down(): readonly NodeDescription[] {
     return this.#others.filter((id) => !this.#peers.isUp(id)).map((id) => this.#nodes.get(id)!);
   }
@@ -85,53 +85,53 @@ export class ClusterView {
     return node === this.#node || this.#peers.isUp(node);
   }
 
-  /** Whether the node is up and does not say that it stops: it may be given something to lead. */
+  /** Whether the node is up and not shutting down, and is therefore eligible for leadership. */
   isStaying(node: NodeId): boolean {
     return this.isUp(node) && !this.#stopping.has(node);
   }
 
-  /** This node is about to stop. */
+  /** Announces that this node is shutting down. */
   leave(): void {
     this.#stopping.add(this.#node);
-    for (const other of this.#others) this.#tell(other, []);
+    for (const other of this.#others) this.#send(other, []);
   }
 
-  /** Null: no node that is up is known to lead it. */
+  /** Returns null if the leader is unknown or down. */
   leaderOf(topicId: string, partition: PartitionId): LeaderHint | null {
     const leader = this.#leaders.get(partitionName(topicId, partition));
     return leader !== undefined && this.isUp(leader.node) ? leader : null;
   }
 
-  /** How clients reach this node. */
+  /** Sets and announces this node's advertised endpoints. */
   setOwn(node: NodeDescription): void {
     this.#nodes.set(this.#node, node);
-    for (const other of this.#others) this.reportProgress(other);
-    this.#changed();
+    for (const other of this.#others) this.sendFullState(other);
+    this.#notifyChange();
   }
 
-  /** This node leads a partition in this epoch; null: it does no longer. */
+  /** Records that this node leads a partition in `epoch`, or no longer leads it if `epoch` is null. */
   lead(topicId: string, partition: PartitionId, epoch: Epoch | null): void {
     const name = partitionName(topicId, partition);
     if (epoch === null) return void this.#led.delete(name);
     this.#led.set(name, [topicId, partition, epoch]);
-    this.#note(this.#node, [[topicId, partition, epoch]]);
-    this.#untold.push([topicId, partition, epoch]);
-    // Those that are elected in one turn of the event loop are told together.
-    if (this.#untold.length === 1) void Promise.resolve().then(() => this.#tellNews());
+    this.#recordLeaders(this.#node, [[topicId, partition, epoch]]);
+    this.#unannounced.push([topicId, partition, epoch]);
+    // Elections won in the same event-loop tick are announced in one message.
+    if (this.#unannounced.length === 1) void Promise.resolve().then(() => this.#announcePending());
   }
 
   /**
-   * The partition has no leader in this epoch. If this node was it, it has lost its majority, and no other node will
-   * report that.
+   * Called when the partition has no leader in `epoch`. If this node was the leader, it has lost its quorum and must
+   * announce that, because no other node will.
    */
   resign(topicId: string, partition: PartitionId, epoch: Epoch): void {
     const lead = this.#led.get(partitionName(topicId, partition));
     if (lead?.[2] !== epoch) return;
-    this.#noteResigned([lead]);
-    for (const other of this.#others) this.#tell(other, [], [lead]);
+    this.#recordResignations([lead]);
+    for (const other of this.#others) this.#send(other, [], [lead]);
   }
 
-  /** The topic is gone. */
+  /** Removes the entries of a deleted topic. */
   forget(topicId: string, partitions: number): void {
     for (let partition = 0; partition < partitions; partition += 1) {
       this.#leaders.delete(partitionName(topicId, partition));
@@ -139,68 +139,68 @@ export class ClusterView {
     }
   }
 
-  /** Everything that a node must know of this one. */
-  reportProgress(to: NodeId): void {
-    this.#tell(to, [...this.#led.values()]);
+  /** Sends this node's complete state to a peer. */
+  sendFullState(to: NodeId): void {
+    this.#send(to, [...this.#led.values()]);
   }
 
-  /** False: the frame is none of these. */
+  /** Returns false if the frame is not an announcement. */
   receive(from: NodeId, frame: Uint8Array): boolean {
     if (frame[0] !== FIRST_BYTE) return false;
-    const news = parseNews(frame);
-    if (news === null) return true;
-    if (news.node !== null) this.#nodes.set(from, { id: from, ...news.node });
-    if (news.isStopping) this.#stopping.add(from);
+    const announcement = parseAnnouncement(frame);
+    if (announcement === null) return true;
+    if (announcement.node !== null) this.#nodes.set(from, { id: from, ...announcement.node });
+    if (announcement.isStopping) this.#stopping.add(from);
     else this.#stopping.delete(from);
-    this.#note(from, news.leads);
-    this.#noteResigned(news.resigned);
-    this.#changed();
+    this.#recordLeaders(from, announcement.leads);
+    this.#recordResignations(announcement.resigned);
+    this.#notifyChange();
     return true;
   }
 
-  #tellNews(): void {
-    const leads = this.#untold;
-    this.#untold = [];
-    for (const other of this.#others) this.#tell(other, leads);
+  #announcePending(): void {
+    const leads = this.#unannounced;
+    this.#unannounced = [];
+    for (const other of this.#others) this.#send(other, leads);
   }
 
-  #tell(to: NodeId, leads: readonly Lead[], resigned: readonly Lead[] = []): void {
+  #send(to: NodeId, leads: readonly Leadership[], resigned: readonly Leadership[] = []): void {
     const { host, port, http, listeners } = this.#nodes.get(this.#node) ?? {};
     const node = host === undefined ? null : { host, port: port!, http: http!, ...(listeners && { listeners }) };
-    const news: News = { node, leads, resigned, isStopping: this.#stopping.has(this.#node) };
-    this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(news))]);
+    const announcement: Announcement = { node, leads, resigned, isStopping: this.#stopping.has(this.#node) };
+    this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(announcement))]);
   }
 
-  #note(node: NodeId, leads: readonly Lead[]): void {
+  #recordLeaders(node: NodeId, leads: readonly Leadership[]): void {
     for (const [topicId, partition, epoch] of leads) {
       const name = partitionName(topicId, partition);
       if (epoch >= (this.#leaders.get(name)?.epoch ?? 0)) this.#leaders.set(name, { node, epoch });
     }
   }
 
-  #noteResigned(resigned: readonly Lead[]): void {
+  #recordResignations(resigned: readonly Leadership[]): void {
     for (const [topicId, partition, epoch] of resigned) {
       const name = partitionName(topicId, partition);
       if (this.#leaders.get(name)?.epoch === epoch) this.#leaders.delete(name);
     }
   }
 
-  #changed(): void {
-    for (const changed of [...this.onChange]) changed();
+  #notifyChange(): void {
+    for (const listener of [...this.onChange]) listener();
   }
 }
 
-/** Null: it is no such message. */
-function parseNews(frame: Uint8Array): News | null {
-  let value: Partial<Record<keyof News, unknown>>;
+/** Returns null if the frame is not a valid announcement. */
+function parseAnnouncement(frame: Uint8Array): Announcement | null {
+  let value: Partial<Record<keyof Announcement, unknown>>;
   try {
     value = JSON.parse(decodeUtf8(frame) ?? "");
   } catch {
     return null;
   }
   const { node, leads, resigned = [], isStopping } = value;
-  const isNews = (node === null || isEndpoint(node)) && isLeads(leads) && isLeads(resigned);
-  return isNews ? { node, leads, resigned, isStopping: isStopping === true } : null;
+  const isValid = (node === null || isEndpoint(node)) && isLeadershipList(leads) && isLeadershipList(resigned);
+  return isValid ? { node, leads, resigned, isStopping: isStopping === true } : null;
 }
 
 function isEndpoint(value: unknown): value is Omit<NodeDescription, "id"> {
@@ -214,11 +214,11 @@ function isNamedAddress(value: unknown): value is NamedAddress {
   return typeof name === "string" && typeof host === "string" && Number.isInteger(port);
 }
 
-function isLeads(value: unknown): value is readonly Lead[] {
-  return Array.isArray(value) && value.every(isLead);
+function isLeadershipList(value: unknown): value is readonly Leadership[] {
+  return Array.isArray(value) && value.every(isLeadership);
 }
 
-function isLead(value: unknown): value is Lead {
+function isLeadership(value: unknown): value is Leadership {
   if (!Array.isArray(value) || value.length !== 3) return false;
   return typeof value[0] === "string" && Number.isSafeInteger(value[1]) && Number.isSafeInteger(value[2]);
 }

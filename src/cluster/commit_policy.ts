@@ -3,13 +3,13 @@ import type { SentinelError } from "../base/errors.ts";
 import type { Progress } from "../raft/progress.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 
-/** What an acknowledgement waits for on this node. */
+/** The local durability level that a record must reach before it is acknowledged. */
 export type Durability = "fsync" | "interval" | "os";
 
-/** The replicas of a partition that count in a majority, as one of them knows it. */
+/** A partition's voter set, as known to one replica. */
 export interface PartitionMembers {
   readonly voters: readonly ReplicaId[];
-  /** False: the newest change of them may still be taken back. */
+  /** False while the latest membership change is uncommitted and can still be rolled back. */
   readonly isCommitted: boolean;
 }
 
@@ -18,28 +18,34 @@ export interface PartitionMembers {
  * stored.
  */
 export interface CommitPolicy {
-  /** Of what is appended now. */
+  /** The leader epoch for new appends. */
   readonly epoch: Epoch;
   /** See `Replica`. */
   readonly leader: NodeId | null;
   readonly isLeader: boolean;
-  /** Whether records may be appended now: a leader that hands over takes none. */
+  /** Whether records may be appended now. False during a leadership transfer. */
   readonly acceptsAppends: boolean;
-  /** Readers see nothing below it: it was trimmed elsewhere. Absent: the whole log can be read. */
+  /** The log start offset agreed by the group. Readers see nothing below it. Absent if the entire log is readable. */
   readonly readableFrom?: Offset;
-  /** Trims all replicas, this one when a majority is sure to begin there. Left out: the log is trimmed alone. */
+  /**
+   * Trims all replicas. This replica trims once a majority has durably done so. If absent, only the local log is
+   * trimmed.
+   */
   trimBefore?(offset: Offset): Promise<void>;
   /** See `Replica`. */
   confirmLeadership?(): Promise<void>;
-  /** Compaction begins. Returns up to where every replica has the log: below it tombstones may go. Left out: see `members`. */
+  /**
+   * Called when compaction starts. Returns the offset that every replica has reached; tombstones below it may be
+   * removed. Absent if there is no other replica.
+   */
   beginCompaction?(): Offset;
-  /** Left out: there is no other replica. */
+  /** Absent if there is no other replica. */
   readonly members?: PartitionMembers;
-  /** It has led, or has had all that a leader knew to be committed. Once true, it stays so. */
+  /** Whether this replica has been the leader or has reached a leader's commit offset. Once true, it stays true. */
   readonly isCurrent?: boolean;
   /** See `Replica`. */
   readonly leaderMessages?: number;
-  /** False: this replica gets the log, and counts in no majority. */
+  /** False for a learner, which replicates the log but does not count toward a quorum. */
   readonly isVoter?: boolean;
   /** See `Replica`. */
   readonly isSuspect?: boolean;
@@ -49,24 +55,24 @@ export interface CommitPolicy {
   onCorruption?(error: SentinelError): void;
   /** See `Replica`. */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
-  /** What a leader knows of the other replicas. */
+  /** The leader's view of the other replicas. */
   readonly followers?: readonly Pick<Progress, "replica" | "matchOffset" | "caughtUpMs">[];
-  /** Set by the partition: `leader`, `isLeader` or `epoch` has changed. */
+  /** Set by the replica. Called when `leader`, `isLeader` or `epoch` changes. */
   onRole: (() => void) | null;
-  /** Set by the partition. The replica has lost the lead. The outcome of waiting appends is unknown. */
+  /** Set by the replica. Called when it loses leadership; the outcome of pending appends is then unknown. */
   onLeadershipLost: ((error: SentinelError) => void) | null;
-  /** Something was appended, written or synced: the rule tells the log what is committed. */
+  /** Called after an append, write or sync, so that the policy can advance the log's commit offset. */
   logAdvanced(): void;
-  /** What is above the log's `writtenOffset` could not be written. */
+  /** Called when the records above the log's `writtenOffset` could not be written. */
   onWriteRejected(error: SentinelError): void;
   /** See `Replica`. */
-  handOverTo(node: NodeId): boolean;
+  transferLeadershipTo(node: NodeId): boolean;
   close(): void;
 }
 
-/** A partition with one replica: a record that has reached its durability level here is committed. */
+/** The policy for a single replica: a record is committed as soon as it reaches its durability level locally. */
 export class LocalCommit implements CommitPolicy {
-  /** The only epoch of a partition that never had another leader. */
+  /** The leader never changes, so the epoch stays 0. */
   readonly epoch: Epoch = 0;
   readonly leader: NodeId;
   readonly isLeader = true;
@@ -80,7 +86,7 @@ export class LocalCommit implements CommitPolicy {
     this.leader = node;
     this.#log = log;
     this.#durability = durability;
-    // A recovered log is synced, so it is committed whatever the level.
+    // A recovered log is synced, so it is committed at every durability level.
     log.commitTo(log.durableOffset);
   }
 
@@ -88,12 +94,12 @@ export class LocalCommit implements CommitPolicy {
     this.#log.commitTo(this.#durability() === "fsync" ? this.#log.durableOffset : this.#log.writtenOffset);
   }
 
-  /** No other replica has it: it is taken back, and its offsets are used again. */
+  /** No other replica has the unwritten records, so they are truncated and their offsets are reused. */
   onWriteRejected(): void {
     this.#log.truncateFrom(this.#log.writtenOffset);
   }
 
-  handOverTo(): boolean {
+  transferLeadershipTo(): boolean {
     return false;
   }
 

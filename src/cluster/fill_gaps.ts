@@ -7,25 +7,26 @@ import type { KnownBatch } from "../storage/producer_states.ts";
 import { buildVotersBatch } from "../storage/voters_batch.ts";
 
 /**
- * What was read of a log from `from` on, as a follower can append it: each batch begins where the one before it ends. Offsets
- * that a trim or compaction has emptied become batches without records. Each has one epoch, so that logs can be compared
- * there too, and the follower learns the voters and the producers' last batches that lay in the gap.
+ * Makes the batches read from offset `from` contiguous, so that a follower can append them. Offset ranges removed by
+ * trimming or compaction are filled with empty batches. Each filler covers a single epoch, so log matching still works
+ * inside a gap. The fillers also carry the voter sets and the producers' last batches that were in the gap.
  */
 export function fillGaps(log: PartitionLog, from: Offset, batches: readonly RecordBatch[]): readonly RecordBatch[] {
   const first = batches[0];
   if (first?.baseOffset === from && isContiguous(batches)) return batches;
   const filled: RecordBatch[] = [];
   const known = log.producers.batchesWithin(from, batches.at(-1)?.endOffset ?? log.startOffset);
-  let due = from;
-  const fillTo = (to: Offset, maxTimestamp: number): void => fill(log, { from: due, to, maxTimestamp }, known, filled);
+  let nextOffset = from;
+  const fillTo = (to: Offset, maxTimestamp: number): void =>
+    fill(log, { from: nextOffset, to, maxTimestamp }, known, filled);
   for (const batch of batches) {
-    if (batch.baseOffset > due) fillTo(batch.baseOffset, batch.maxTimestamp);
-    // Another replica's batches may have ended inside of what is one empty batch here.
-    if (batch.baseOffset < due && batch.recordCount === 0) fillTo(batch.endOffset, batch.maxTimestamp);
+    if (batch.baseOffset > nextOffset) fillTo(batch.baseOffset, batch.maxTimestamp);
+    // The follower's log can end in the middle of a range that is a single empty batch here.
+    if (batch.baseOffset < nextOffset && batch.recordCount === 0) fillTo(batch.endOffset, batch.maxTimestamp);
     else filled.push(batch);
-    due = batch.endOffset;
+    nextOffset = batch.endOffset;
   }
-  if (first === undefined && due < log.startOffset) fillTo(log.startOffset, -1);
+  if (first === undefined && nextOffset < log.startOffset) fillTo(log.startOffset, -1);
   return filled.slice(0, LIMITS.raftAppendBatchesMax);
 }
 
@@ -39,7 +40,9 @@ interface Gap {
   readonly maxTimestamp: number;
 }
 
-/** Puts batches without records over `[from, to)`. Their time is that of what follows, so that segments roll when they should. */
+/**
+ * Covers `[from, to)` with empty batches. They use the next batch's timestamp, so that segments roll at the right time.
+ */
 function fill(
   log: PartitionLog,
   { from, to, maxTimestamp }: Gap,
@@ -70,13 +73,13 @@ function fill(
     }
     if (producer === null) return;
     const endOffset = producer.lastOffset + 1;
-    const place = { baseOffset, endOffset, leaderEpoch: epochAt(log, baseOffset) };
-    into.push(gapBatch(place, producer.timestamp, producer));
+    const range = { baseOffset, endOffset, leaderEpoch: epochAt(log, baseOffset) };
+    into.push(gapBatch(range, producer.timestamp, producer));
     baseOffset = endOffset;
   }
 }
 
-/** A log that stood alone knows no epoch below its start: it was the first one. */
+/** A log that was not replicated keeps no epochs below its start offset. Those records had epoch 0. */
 function epochAt(log: PartitionLog, offset: Offset): Epoch {
   return Math.max(0, log.epochAt(offset));
 }

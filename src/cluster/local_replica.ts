@@ -1,6 +1,6 @@
 /**
- * A partition's replica on this node. It checks producers' sequences, appends, and resolves whoever waits when the commit
- * rule says that the records will never be taken back. No reader sees an offset before that.
+ * A partition's replica on this node. It validates producer sequences, appends batches, and acknowledges them when the
+ * commit policy reports them committed. Readers never see uncommitted offsets.
  */
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";
@@ -36,7 +36,7 @@ interface Waiter {
 }
 
 export interface LocalReplicaOptions {
-  /** The node that it is on. */
+  /** This node's id. */
   readonly node: NodeId;
   readonly topic: string;
   readonly partition: PartitionId;
@@ -44,12 +44,15 @@ export interface LocalReplicaOptions {
   readonly settings: ReplicaSettings;
   /** For durability `interval`: how long appended records may stay unsynced. */
   readonly flushIntervalMs: number;
-  /** Default: a partition with one replica. */
-  readonly rule?: CommitPolicy;
-  /** Makes the log a replica of a group with these nodes; null: there is no other. Left out: there never is. */
+  /** Defaults to `LocalCommit`, the policy for a single replica. */
+  readonly commitPolicy?: CommitPolicy;
+  /**
+   * Adds the log to a Raft group of these nodes, or returns null if there is no other replica. Absent on a single-node
+   * broker.
+   */
   readonly join?: (nodes: readonly NodeId[]) => CommitPolicy | null;
-  /** Null or left out: this node has no bucket. */
-  readonly pastOf?: ((replica: LocalReplica) => RemoteLog) | null;
+  /** Null or absent if this node has no tiered storage. */
+  readonly createRemoteLog?: ((replica: LocalReplica) => RemoteLog) | null;
 }
 
 export class LocalReplica implements Replica, LogListener {
@@ -59,20 +62,20 @@ export class LocalReplica implements Replica, LogListener {
   readonly onRole = new Set<() => void>();
   readonly compaction: ReplicaCompaction | null;
   readonly scrubbing: Scrubbing | null;
-  past: RemoteLog | null = null;
-  readonly #pastOf: LocalReplicaOptions["pastOf"];
+  remote: RemoteLog | null = null;
+  readonly #createRemoteLog: LocalReplicaOptions["createRemoteLog"];
   readonly #log: PartitionLog;
   readonly #clock: Clock;
   readonly #flushIntervalMs: number;
   readonly #join: NonNullable<LocalReplicaOptions["join"]>;
-  #rule: CommitPolicy;
+  #policy: CommitPolicy;
   #settings: ReplicaSettings;
-  /** Unacknowledged appends in offset order; the first ones are settled first. */
+  /** Unacknowledged appends, in offset order. */
   #waiters: Waiter[] = [];
-  #roomWaiters: Waiter[] = [];
+  #capacityWaiters: Waiter[] = [];
   #flushTimer: Cancel | null = null;
   #idleTimer: Cancel | null = null;
-  /** Why the log was closed, which is what everyone hears from then on. */
+  /** The reason the log was closed. All later calls fail with it. */
   #closed: SentinelError | null = null;
 
   constructor(log: PartitionLog, options: LocalReplicaOptions) {
@@ -84,8 +87,8 @@ export class LocalReplica implements Replica, LogListener {
     this.#settings = options.settings;
     log.owner = this;
     this.#join = options.join ?? (() => null);
-    this.#rule = options.rule ?? new LocalCommit(options.node, log, () => this.#settings.durability);
-    this.#hearRule();
+    this.#policy = options.commitPolicy ?? new LocalCommit(options.node, log, () => this.#settings.durability);
+    this.#subscribeToPolicy();
     this.scrubbing = log.scrubbing;
     const { compaction } = log;
     this.compaction = {
@@ -96,8 +99,8 @@ export class LocalReplica implements Replica, LogListener {
           throw thrown;
         }),
     };
-    this.#pastOf = options.pastOf;
-    this.#followBucket();
+    this.#createRemoteLog = options.createRemoteLog;
+    this.#updateRemoteLog();
   }
 
   get highWatermark(): Offset {
@@ -116,18 +119,18 @@ export class LocalReplica implements Replica, LogListener {
     return Math.max(this.#log.visibleEnd(offset), this.localStartOffset, this.startOffset);
   }
 
-  /** Of the whole log. */
+  /** The retention of the entire log, including its remote part. */
   get retention(): RetentionSettings {
     return this.#settings.bucket ?? this.#settings.log;
   }
 
   get startOffset(): Offset {
-    return this.past === null ? this.localStartOffset : this.past.startOffset;
+    return this.remote === null ? this.localStartOffset : this.remote.startOffset;
   }
 
-  /** Where the log begins without what is only in a bucket. */
+  /** The start offset of the local log, ignoring records that exist only in the remote log. */
   get localStartOffset(): Offset {
-    return Math.max(this.#log.startOffset, this.#rule.readableFrom ?? 0);
+    return Math.max(this.#log.startOffset, this.#policy.readableFrom ?? 0);
   }
 
   get endOffset(): Offset {
@@ -135,20 +138,20 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   get epoch(): Epoch {
-    return this.#rule.epoch;
+    return this.#policy.epoch;
   }
 
   get leader(): NodeId | null {
-    return this.#rule.leader;
+    return this.#policy.leader;
   }
 
   get isLeader(): boolean {
-    return this.#rule.isLeader;
+    return this.#policy.isLeader;
   }
 
   get followers(): readonly FollowerState[] {
     if (!this.isLeader) return [];
-    return (this.#rule.followers ?? []).map(({ replica: { node }, matchOffset, caughtUpMs }) => {
+    return (this.#policy.followers ?? []).map(({ replica: { node }, matchOffset, caughtUpMs }) => {
       const lag = Math.max(0, this.highWatermark - Math.max(matchOffset, this.localStartOffset));
       return { node, lag, isInSync: lag === 0 || this.#clock.monotonicMs() - caughtUpMs < LIMITS.replicaLagMsMax };
     });
@@ -162,29 +165,33 @@ export class LocalReplica implements Replica, LogListener {
     return this.#log.failure;
   }
 
-  waitForRoom(): Promise<void> | null {
-    if (this.#roomWaiters.length === 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax) return null;
-    if (this.#roomWaiters.length >= LIMITS.produceWaitsMax) {
+  waitForCapacity(): Promise<void> | null {
+    if (this.#capacityWaiters.length === 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax) return null;
+    if (this.#capacityWaiters.length >= LIMITS.produceWaitsMax) {
       return Promise.reject(
         new SentinelError(
           "overloaded",
-          `${this.#roomWaiters.length} produce requests wait for ${this.topic}-${this.partition}, which is the limit`,
+          `Too many produce requests are waiting for ${this.topic}-${this.partition}: ` +
+            `the limit is ${LIMITS.produceWaitsMax}`,
         ),
       );
     }
-    return new Promise((resolve, reject) => this.#roomWaiters.push({ first: 0, endOffset: 0, resolve, reject }));
+    return new Promise((resolve, reject) => this.#capacityWaiters.push({ first: 0, endOffset: 0, resolve, reject }));
   }
 
   append(batches: readonly RecordBatch[], { epoch: expected }: AppendOptions = {}): ReplicaAppend {
     if (this.#closed !== null) throw this.#closed;
-    const { acceptsAppends, epoch } = this.#rule;
+    const { acceptsAppends, epoch } = this.#policy;
     if (!acceptsAppends) throw notLeader(this);
     if (expected !== undefined && expected !== epoch) {
-      const detail = `${this.topic}-${this.partition} is in epoch ${epoch}; the append is of epoch ${expected}`;
+      const detail =
+        `The append expects leader epoch ${expected}, but ${this.topic}-${this.partition} is in epoch ${epoch}`;
       throw new SentinelError("not_leader", detail);
     }
-    const original = this.#originalOf(batches);
-    if (original !== null) return { first: original.baseOffset, acknowledged: this.#settled(original), original };
+    const original = this.#findDuplicate(batches);
+    if (original !== null) {
+      return { first: original.baseOffset, acknowledged: this.#waitForOriginal(original), original };
+    }
     const first = this.#log.endOffset;
     let endOffset = first;
     for (const batch of batches) endOffset = this.#log.appendAsLeader(batch, epoch).endOffset;
@@ -192,26 +199,26 @@ export class LocalReplica implements Replica, LogListener {
       this.#waiters.push({ first, endOffset, resolve, reject })
     );
     if (this.#settings.durability === "fsync") this.#log.requestSync();
-    else if (this.#settings.durability === "interval") this.#flushLater();
-    this.#rule.logAdvanced();
+    else if (this.#settings.durability === "interval") this.#scheduleFlush();
+    this.#policy.logAdvanced();
     return { first, acknowledged };
   }
 
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null {
     if (this.#closed !== null) throw this.#closed;
     const { endOffset, startOffset } = this.#log;
-    // A log in which nothing is written knows no epoch yet, but its leader does.
-    const latest = Math.max(this.#log.epochAt(endOffset), this.#rule.epoch);
+    // The current epoch is not in the log until a record is appended in it.
+    const latest = Math.max(this.#log.epochAt(endOffset), this.#policy.epoch);
     if (epoch >= latest) return epoch === latest ? { epoch, endOffset } : null;
     for (let known = epoch; known >= 0; known -= 1) {
       const end = this.#log.endOffsetForEpoch(known);
       if (end !== null) return { epoch: known, endOffset: end };
     }
-    return this.past?.endOfEpoch(epoch) ?? { epoch, endOffset: startOffset };
+    return this.remote?.endOfEpoch(epoch) ?? { epoch, endOffset: startOffset };
   }
 
   epochAt(offset: Offset): Epoch {
-    return (this.past !== null && offset < this.localStartOffset ? this.past : this.#log).epochAt(offset);
+    return (this.remote !== null && offset < this.localStartOffset ? this.remote : this.#log).epochAt(offset);
   }
 
   producer(producerId: ProducerId): ProducerState | null {
@@ -224,18 +231,18 @@ export class LocalReplica implements Replica, LogListener {
 
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]> {
     if (this.#closed !== null) throw this.#closed;
-    const hasPast = this.#settings.bucket !== undefined;
-    if (hasPast && from < this.localStartOffset) return this.#mustHavePast().read(from, maxBytes);
+    const isTiered = this.#settings.bucket !== undefined;
+    if (isTiered && from < this.localStartOffset) return this.#requireRemoteLog().read(from, maxBytes);
     if (from < this.startOffset) throw outOfRange(this, from);
     const read = this.#log.read(from, { maxBytes, upTo: this.#log.committedOffset });
-    if (!hasPast || Array.isArray(read)) return read;
-    // The disk may drop it meanwhile.
+    if (!isTiered || Array.isArray(read)) return read;
+    // Local retention can delete the segment during the read. Retry from the remote log in that case.
     return read.catch((thrown) => from < this.localStartOffset ? this.read(from, maxBytes) : Promise.reject(thrown));
   }
 
   async batchForTimestamp(timestamp: TimestampMs, from = this.startOffset): Promise<RecordBatch | null> {
     if (this.#closed !== null) throw this.#closed;
-    if (this.past !== null) return await this.past.batchForTimestamp(timestamp, from);
+    if (this.remote !== null) return await this.remote.batchForTimestamp(timestamp, from);
     return await this.#log.batchForTimestamp(timestamp, this.#log.committedOffset, from);
   }
 
@@ -244,81 +251,86 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   trimBefore(offset: Offset): Promise<void> {
-    return this.#settings.bucket === undefined ? this.trimLocalBefore(offset) : this.#mustHavePast().trimBefore(offset);
+    return this.#settings.bucket === undefined
+      ? this.trimLocalBefore(offset)
+      : this.#requireRemoteLog().trimBefore(offset);
   }
 
-  /** Trims the disks of all replicas. */
+  /** Trims the local logs of all replicas. */
   trimLocalBefore(offset: Offset): Promise<void> {
-    return this.#rule.trimBefore?.(offset) ?? this.#log.trimBefore(offset);
+    return this.#policy.trimBefore?.(offset) ?? this.#log.trimBefore(offset);
   }
 
-  /** Followers begin where their leader does. What should be in a bucket stays until it is. */
+  /**
+   * Runs on the leader only; followers adopt its log start offset. Tiered segments are kept until they are uploaded.
+   */
   applyRetention(nowMs: TimestampMs): Promise<number> {
     if (!this.isLeader) return Promise.resolve(0);
-    this.past?.requestRetention();
-    const hadPast = this.#settings.bucket !== undefined;
+    this.remote?.scheduleRetention();
+    const wasTiered = this.#settings.bucket !== undefined;
     return this.#log.applyRetention(nowMs, (offset) => {
-      const hasPast = hadPast || this.#settings.bucket !== undefined;
-      return this.trimLocalBefore(hasPast ? Math.min(offset, this.past?.endOffset ?? 0) : offset);
+      const isTiered = wasTiered || this.#settings.bucket !== undefined;
+      return this.trimLocalBefore(isTiered ? Math.min(offset, this.remote?.endOffset ?? 0) : offset);
     });
   }
 
   configure(settings: ReplicaSettings): void {
     this.#settings = settings;
     this.#log.configure(settings.log);
-    this.#followBucket();
-    // A stricter level counts for what is under way too, and a laxer one settles what waited for a sync.
+    this.#updateRemoteLog();
+    // The new durability level also applies to pending appends: a stricter one needs a sync, and a weaker one can
+    // acknowledge them immediately.
     this.#log.requestSync();
     this.onProgress();
   }
 
   confirmLeadership(): Promise<void> | null {
-    return this.#rule.confirmLeadership?.() ?? null;
+    return this.#policy.confirmLeadership?.() ?? null;
   }
 
-  handOverTo(node: NodeId): boolean {
-    return this.#rule.handOverTo(node);
+  transferLeadershipTo(node: NodeId): boolean {
+    return this.#policy.transferLeadershipTo(node);
   }
 
   get members(): PartitionMembers | null {
-    return this.#rule.members ?? null;
+    return this.#policy.members ?? null;
   }
 
   get leaderMessages(): number {
-    return this.#rule.leaderMessages ?? 0;
+    return this.#policy.leaderMessages ?? 0;
   }
 
   get handicap(): "disk_full" | "no_voter" | null {
-    return this.#log.isFull ? "disk_full" : this.#rule.isVoter === false ? "no_voter" : null;
+    return this.#log.isFull ? "disk_full" : this.#policy.isVoter === false ? "no_voter" : null;
   }
 
   get isSuspect(): boolean {
-    return this.#rule.isSuspect ?? false;
+    return this.#policy.isSuspect ?? false;
   }
 
   get isCorrupt(): boolean {
-    return this.#rule.isCorrupt ?? false;
+    return this.#policy.isCorrupt ?? false;
   }
 
   setMembers(nodes: readonly NodeId[], observers?: readonly NodeId[]): void {
     if (this.#closed !== null) return;
-    if (this.#rule.setMembers !== undefined) return this.#rule.setMembers(nodes, observers);
+    if (this.#policy.setMembers !== undefined) return this.#policy.setMembers(nodes, observers);
     const joined = this.#join(nodes);
     if (joined === null) return;
-    // It stood alone. Records that wait for their sync are now committed by the group.
-    this.#rule = joined;
-    this.#hearRule();
-    this.#tellRole();
+    // The partition was not replicated until now. The Raft group takes over committing the pending appends.
+    this.#policy = joined;
+    this.#subscribeToPolicy();
+    this.#notifyRoleChange();
   }
 
   async close(reason: SentinelError): Promise<void> {
     this.#closed ??= reason;
-    this.past?.close();
-    this.#rule.close();
+    this.remote?.close();
+    this.#policy.close();
     this.#flushTimer?.();
     this.#flushTimer = null;
     this.#idleTimer?.();
-    // Appended records are still stored and acknowledged: a stop loses nothing that the log can keep.
+    // Pending appends are still written and acknowledged, so a shutdown loses nothing that the log can store.
     try {
       await this.#log.close();
     } finally {
@@ -327,13 +339,13 @@ export class LocalReplica implements Replica, LogListener {
     }
   }
 
-  // -- What the log tells -------------------------------------------------------------------------------------------
+  // -- Log listener -------------------------------------------------------------------------------------------------
 
   onProgress(): void {
-    this.#rule.logAdvanced();
+    this.#policy.logAdvanced();
     this.#checkpointWhenIdle();
-    if (this.#roomWaiters.length > 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax / 2) {
-      for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
+    if (this.#capacityWaiters.length > 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax / 2) {
+      for (const waiter of this.#capacityWaiters.splice(0)) waiter.resolve();
     }
   }
 
@@ -350,14 +362,14 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   onWriteRejected(error: SentinelError): void {
-    this.#rule.onWriteRejected(error);
+    this.#policy.onWriteRejected(error);
     const { endOffset } = this.#log;
-    const refused = this.#waiters.filter((waiter) => waiter.endOffset > endOffset);
+    const rejected = this.#waiters.filter((waiter) => waiter.endOffset > endOffset);
     this.#waiters = this.#waiters.filter((waiter) => waiter.endOffset <= endOffset);
-    for (const waiter of refused) {
-      waiter.reject(waiter.first < endOffset ? storedInPart(waiter, endOffset, error) : error);
+    for (const waiter of rejected) {
+      waiter.reject(waiter.first < endOffset ? partialAppendError(waiter, endOffset, error) : error);
     }
-    for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
+    for (const waiter of this.#capacityWaiters.splice(0)) waiter.resolve();
   }
 
   onFailure(error: SentinelError): void {
@@ -366,47 +378,54 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   onCorruption(error: SentinelError): void {
-    if (this.#closed === null) this.#rule.onCorruption?.(error);
+    if (this.#closed === null) this.#policy.onCorruption?.(error);
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #followBucket(): void {
-    if (this.#settings.bucket !== undefined && this.#closed === null) this.past ??= this.#pastOf?.(this) ?? null;
-    else {
-      this.past?.close();
-      this.past = null;
+  #updateRemoteLog(): void {
+    if (this.#settings.bucket !== undefined && this.#closed === null) {
+      this.remote ??= this.#createRemoteLog?.(this) ?? null;
+    } else {
+      this.remote?.close();
+      this.remote = null;
     }
   }
 
-  #mustHavePast(): RemoteLog {
-    if (this.past !== null) return this.past;
-    throw new SentinelError("storage_error", `${this.topic} has its past in a bucket, and this node has no --bucket`);
+  #requireRemoteLog(): RemoteLog {
+    if (this.remote !== null) return this.remote;
+    throw new SentinelError(
+      "storage_error",
+      `Topic ${this.topic} uses tiered storage, but this node was started without --bucket`,
+    );
   }
 
-  #hearRule(): void {
-    this.#rule.onRole = () => this.#tellRole();
-    this.#rule.onLeadershipLost = (error) => this.#reject(this.#waiters, error);
+  #subscribeToPolicy(): void {
+    this.#policy.onRole = () => this.#notifyRoleChange();
+    this.#policy.onLeadershipLost = (error) => this.#reject(this.#waiters, error);
   }
 
-  #tellRole(): void {
-    for (const changed of [...this.onRole]) changed();
+  #notifyRoleChange(): void {
+    for (const listener of [...this.onRole]) listener();
   }
 
-  /** Without transactions everything that is committed is stable. */
+  /** Without transactions, the last stable offset equals the high watermark. */
   #compactionBounds(nowMs: TimestampMs): CompactionBounds {
-    const tombstonesBelow = this.#rule.beginCompaction?.() ?? Infinity;
+    const tombstonesBelow = this.#policy.beginCompaction?.() ?? Infinity;
     // Above the written offset the files may still hold records that a truncation or a reset is about to remove.
     const upTo = Math.min(this.#log.committedOffset, this.#log.writtenOffset);
     return { nowMs, upTo, abortedTransactions: [], tombstonesBelow };
   }
 
-  /** The batch in the log that this one is a retry of, or null: append it. */
-  #originalOf(batches: readonly RecordBatch[]): ProducerBatch | null {
+  /** Returns the stored batch that this batch duplicates, or null if it should be appended. */
+  #findDuplicate(batches: readonly RecordBatch[]): ProducerBatch | null {
     const batch = batches[0]!;
     if (!batch.hasProducerId) return null;
-    assert(batches.length === 1, () => `${batches.length} batches of producer ${batch.producerId} at once`);
-    // A log that has failed does not know which of its batches are there.
+    assert(
+      batches.length === 1,
+      () => `Producer ${batch.producerId} must append one batch at a time, got ${batches.length}`,
+    );
+    // A failed log cannot detect duplicates, because it does not know which batches reached the disk.
     if (this.#log.failure !== null) throw this.#log.failure;
     const verdict = this.#log.producers.check(batch, this.#clock.monotonicMs());
     if (verdict.kind === "duplicate") return verdict.original;
@@ -414,19 +433,19 @@ export class LocalReplica implements Replica, LogListener {
     throw new SentinelError(verdict.code, `${this.topic}-${this.partition}: ${verdict.detail}`);
   }
 
-  /** A retry is acknowledged when its original is, and fails with it: that may be appended, and still be taken back. */
-  #settled({ baseOffset: first, lastOffset }: ProducerBatch): Promise<void> {
+  /** A duplicate shares the outcome of the original batch, which may be uncommitted and can still be rolled back. */
+  #waitForOriginal({ baseOffset: first, lastOffset }: ProducerBatch): Promise<void> {
     const endOffset = lastOffset + 1;
     if (endOffset <= this.#log.committedOffset) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      // Waiters stand in the order of their ends: the first ones are settled first.
+      // Keep the waiters sorted by end offset, the order in which they are resolved.
       let at = this.#waiters.length;
       while (at > 0 && this.#waiters[at - 1]!.endOffset > endOffset) at -= 1;
       this.#waiters.splice(at, 0, { first, endOffset, resolve, reject });
     });
   }
 
-  #flushLater(): void {
+  #scheduleFlush(): void {
     this.#flushTimer ??= this.#clock.after(this.#flushIntervalMs, () => {
       this.#flushTimer = null;
       this.#log.requestSync();
@@ -449,7 +468,7 @@ export class LocalReplica implements Replica, LogListener {
 
   #rejectAll(error: SentinelError): void {
     this.#reject(this.#waiters, error);
-    this.#reject(this.#roomWaiters, error);
+    this.#reject(this.#capacityWaiters, error);
   }
 
   #reject(waiters: Waiter[], error: SentinelError): void {
@@ -457,15 +476,21 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   #notify(): void {
-    for (const advanced of [...this.onAdvance]) advanced();
+    for (const listener of [...this.onAdvance]) listener();
   }
 }
 
-/** A run of several batches of which the first are stored and will be seen: "not stored" would be wrong. */
-function storedInPart({ first, endOffset }: Waiter, cutOffset: Offset, error: SentinelError): SentinelError {
-  const stored = cutOffset - first;
-  const detail = `The first ${stored} of ${
-    endOffset - first
-  } records are stored, at offset ${first}; for the others: ${error.message}`;
+/**
+ * The error for a multi-batch append whose first batches were stored. Consumers will see those, so the error must say
+ * so.
+ */
+function partialAppendError(
+  { first, endOffset }: Waiter,
+  truncationOffset: Offset,
+  error: SentinelError,
+): SentinelError {
+  const stored = truncationOffset - first;
+  const detail = `Only the first ${stored} of ${endOffset - first} records were stored, at offset ${first}. ` +
+    `The rest failed: ${error.message}`;
   return new SentinelError(error.code, detail, { facts: { first, stored }, cause: error });
 }

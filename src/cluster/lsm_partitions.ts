@@ -1,17 +1,17 @@
 /**
- * The partitions that lie in the node's tree. They have no directory: a partition's state in the tree says that it is
- * there, and its topic's id and number are its place.
+ * Manages the partitions in the node's shared LSM store. They have no directory: a partition exists if the store has
+ * its state entry, and its keys are prefixed with the topic id and partition number.
  */
 import { SentinelError } from "../base/errors.ts";
 import { formatUuid, parseUuid, type PartitionId, partitionName } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import type { LogSettings, PartitionLog } from "../storage/partition_log.ts";
-import { openLsmLog, type TreeLogBudgets, type TreeLogPlace } from "../storage/lsm_log/lsm_log_storage.ts";
+import { type LsmLogBudgets, type LsmLogLocation, openLsmLog } from "../storage/lsm_log/lsm_log_storage.ts";
 import {
+  createPartition,
   hasBatches,
   hasPartition,
-  makePartition,
   removePartitions,
   storedPartitions,
 } from "../storage/lsm_log/partitions.ts";
@@ -23,55 +23,64 @@ interface LsmPartition {
   readonly partition: PartitionId;
 }
 
-/** The metadata's view of a partition that has data in the tree. */
-export type Standing = "known" | "deleted" | "unknown";
+/** The status, according to the metadata, of a partition that has data on this node. */
+export type PartitionStatus = "known" | "deleted" | "unknown";
 
 export class LsmPartitions {
-  readonly #tree: SharedLsmStore;
+  readonly #lsm: SharedLsmStore;
   readonly #clock: Clock;
 
-  constructor(tree: SharedLsmStore, clock: Clock) {
-    this.#tree = tree;
+  constructor(lsm: SharedLsmStore, clock: Clock) {
+    this.#lsm = lsm;
     this.#clock = clock;
   }
 
-  /** Makes an empty partition. Durable after `sync`. */
+  /** Creates an empty partition. It is durable after `sync`. */
   async create({ topicId, partition }: LsmPartition): Promise<void> {
-    await makePartition(await this.#tree.store(), { topicId: bytesOf(topicId), partition });
+    await createPartition(await this.#lsm.store(), { topicId: bytesOf(topicId), partition });
   }
 
   async sync(): Promise<void> {
-    await this.#tree.existing?.sync();
+    await this.#lsm.existing?.sync();
   }
 
-  /** Fails with `storage_error` where the tree cannot be opened, or has no such partition: it is missing then, not empty. */
+  /**
+   * Fails with `storage_error` if the store cannot be opened or lacks the partition. A missing partition is never
+   * treated as empty.
+   */
   async open(
     { topic, topicId, partition }: LsmPartition,
     settings: LogSettings,
-    budgets: TreeLogBudgets,
+    budgets: LsmLogBudgets,
   ): Promise<PartitionLog> {
     const name = partitionName(topic, partition);
-    if (this.#tree.existing === null) {
-      throw this.#tree.failure ?? new SentinelError("storage_error", `The tree that holds ${name} is missing`);
+    if (this.#lsm.existing === null) {
+      throw this.#lsm.failure ?? new SentinelError("storage_error", `Cannot open ${name}: the LSM store is missing`);
     }
-    const store = this.#tree.existing;
-    const place: TreeLogPlace = { store, clock: this.#clock, name, topicId: bytesOf(topicId), partition };
-    if (!await hasPartition(store, place)) {
-      throw new SentinelError("storage_error", `The tree has nothing of ${name} with the topic id ${topicId}`);
+    const store = this.#lsm.existing;
+    const location: LsmLogLocation = { store, clock: this.#clock, name, topicId: bytesOf(topicId), partition };
+    if (!await hasPartition(store, location)) {
+      throw new SentinelError(
+        "storage_error",
+        `Cannot open ${name}: the LSM store has no such partition for topic id ${topicId}`,
+      );
     }
-    return await openLsmLog(place, settings, budgets);
+    return await openLsmLog(location, settings, budgets);
   }
 
-  /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine: also what was derived from them. */
+  /**
+   * Deletes all keys of the partitions in `[from, to)`. This includes derived data, which partitions of either engine
+   * can have.
+   */
   async remove(topicId: string, from: PartitionId, to: PartitionId): Promise<void> {
-    const store = this.#tree.existing;
+    const store = this.#lsm.existing;
     if (store !== null) await removePartitions(store, bytesOf(topicId), from, to);
   }
 
-  /** The partitions that have data in the tree, as `<topic id>-<partition>`. */
+  /** The partitions that have data in the LSM store, as `<topic id>-<partition>`. */
   async groups(): Promise<string[]> {
     const groups: string[] = [];
-    const store = this.#tree.existing;
+    const store = this.#lsm.existing;
     for await (const { topicId, partition } of store === null ? [] : storedPartitions(store)) {
       groups.push(partitionName(formatUuid(topicId), partition));
     }
@@ -79,35 +88,35 @@ export class LsmPartitions {
   }
 
   /**
-   * Removes what a crash has left of deleted topics, and of partitions that were never announced. Records that no metadata
-   * know of stay where they are and are never read: `setAside` has their names. `isComplete`: nothing of a deleted topic is
-   * left; a tree that is damaged, or a full disk, may not let it go now.
+   * Deletes what a crash left behind of deleted topics and of partitions whose creation was never committed. Partitions
+   * that have records but are unknown to the metadata are kept, never read, and returned as strays. `isComplete` is
+   * true if no data of a deleted topic remains; corruption or a full disk can prevent that.
    */
-  async sweep(
-    standingOf: (topicId: string, partition: PartitionId) => Standing,
-  ): Promise<{ readonly setAside: string[]; readonly isComplete: boolean }> {
-    const setAside: string[] = [];
-    const { existing: store, failure } = this.#tree;
+  async removeOrphans(
+    statusOf: (topicId: string, partition: PartitionId) => PartitionStatus,
+  ): Promise<{ readonly strays: string[]; readonly isComplete: boolean }> {
+    const strays: string[] = [];
+    const { existing: store, failure } = this.#lsm;
     try {
-      if (store !== null) await this.#sweep(store, standingOf, setAside);
-      return { setAside, isComplete: failure === null };
+      if (store !== null) await this.#removeOrphans(store, statusOf, strays);
+      return { strays, isComplete: failure === null };
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      return { setAside, isComplete: false };
+      return { strays, isComplete: false };
     }
   }
 
-  async #sweep(
+  async #removeOrphans(
     store: KeyValueStore,
-    standingOf: (topicId: string, partition: PartitionId) => Standing,
-    setAside: string[],
+    statusOf: (topicId: string, partition: PartitionId) => PartitionStatus,
+    strays: string[],
   ): Promise<void> {
     for await (const { topicId, partition } of storedPartitions(store)) {
       const id = formatUuid(topicId);
-      const standing = standingOf(id, partition);
-      if (standing === "known") continue;
-      if (standing === "unknown" && await hasBatches(store, { topicId, partition })) {
-        setAside.push(`${LSM_DIRECTORY}/${id}-${partition}`);
+      const status = statusOf(id, partition);
+      if (status === "known") continue;
+      if (status === "unknown" && await hasBatches(store, { topicId, partition })) {
+        strays.push(`${LSM_DIRECTORY}/${id}-${partition}`);
       } else await removePartitions(store, topicId, partition, partition + 1);
     }
   }

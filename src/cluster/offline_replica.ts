@@ -4,7 +4,7 @@ import type { RecordBatch } from "../records/record_batch.ts";
 import type { LeaderHint } from "./cluster_view.ts";
 import { notLeader, type Replica, type ReplicaAppend } from "./replica.ts";
 
-/** A partition that has no open log on this node: it answers everything with the reason. */
+/** A partition that has no open log on this node. Every operation fails with `rejection`. */
 abstract class ReplicaWithoutLog implements Replica {
   readonly topic: string;
   readonly partition: PartitionId;
@@ -20,31 +20,31 @@ abstract class ReplicaWithoutLog implements Replica {
   abstract readonly epoch: Epoch;
   abstract readonly leader: NodeId | null;
   abstract readonly failure: SentinelError | null;
-  abstract readonly refusal: SentinelError;
+  abstract readonly rejection: SentinelError;
 
   constructor(topic: string, partition: PartitionId) {
     this.topic = topic;
     this.partition = partition;
   }
 
-  waitForRoom(): null {
+  waitForCapacity(): null {
     return null;
   }
 
   append(): ReplicaAppend {
-    throw this.refusal;
+    throw this.rejection;
   }
 
   read(): RecordBatch[] {
-    throw this.refusal;
+    throw this.rejection;
   }
 
   batchForTimestamp(): Promise<RecordBatch | null> {
-    return Promise.reject(this.refusal);
+    return Promise.reject(this.rejection);
   }
 
   endOfEpoch(): null {
-    throw this.refusal;
+    throw this.rejection;
   }
 
   epochAt(): Epoch {
@@ -60,7 +60,7 @@ abstract class ReplicaWithoutLog implements Replica {
   }
 
   trimBefore(): Promise<void> {
-    return Promise.reject(this.refusal);
+    return Promise.reject(this.rejection);
   }
 
   applyRetention(): Promise<number> {
@@ -69,7 +69,7 @@ abstract class ReplicaWithoutLog implements Replica {
 
   configure(): void {}
 
-  handOverTo(): boolean {
+  transferLeadershipTo(): boolean {
     return false;
   }
 
@@ -89,12 +89,12 @@ export class OfflineReplica extends ReplicaWithoutLog {
     this.failure = failure;
   }
 
-  get refusal(): SentinelError {
+  get rejection(): SentinelError {
     return this.failure;
   }
 }
 
-/** A partition whose replicas are on other nodes, or that is just being made on this one. */
+/** A partition whose replicas are on other nodes, or whose local replica is still being created. */
 export class NonLocalReplica extends ReplicaWithoutLog {
   readonly failure = null;
   readonly #leader: () => LeaderHint | null;
@@ -112,18 +112,18 @@ export class NonLocalReplica extends ReplicaWithoutLog {
     return this.#leader()?.node ?? null;
   }
 
-  get refusal(): SentinelError {
+  get rejection(): SentinelError {
     return notLeader(this);
   }
 }
 
-/** Fails with `not_leader`, or with what is wrong with the log, unless this node leads the partition. */
+/** Throws unless this node leads the partition: the storage error if the replica is offline, otherwise `not_leader`. */
 export function assertLeads(replica: Replica): void {
   if (replica.isLeader) return;
-  throw replica instanceof ReplicaWithoutLog ? replica.refusal : notLeader(replica);
+  throw replica instanceof ReplicaWithoutLog ? replica.rejection : notLeader(replica);
 }
 
 /** Throws `not_leader` if this node has no replica of the partition, or the storage error if its replica is offline. */
 export function assertHasLog(replica: Replica): void {
-  if (replica instanceof ReplicaWithoutLog) throw replica.refusal;
+  if (replica instanceof ReplicaWithoutLog) throw replica.rejection;
 }

@@ -1,6 +1,6 @@
 /**
- * The partitions of a data directory: making, opening, setting aside and removing them. Those of engine `log` have a
- * directory each, those of engine `lsm` lie in the node's tree.
+ * Creates, opens, quarantines and removes the partitions of a data directory. With the `log` engine each partition has
+ * its own directory; with the `lsm` engine it is stored in the node's shared LSM store.
  */
 import { asSentinelError, isPlatformError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type Offset, parseUuid, type PartitionId, partitionName } from "../base/ids.ts";
@@ -26,20 +26,23 @@ import type { CommitPolicy } from "./commit_policy.ts";
 import { LocalReplica } from "./local_replica.ts";
 import { firstReplica, isSoleVoter, markSuspect, newReplica, recoveryGuardOf } from "./vote_store.ts";
 import type { LocalLog, RemoteLog } from "./remote_log.ts";
-import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
+import { LsmPartitions, type PartitionStatus } from "./lsm_partitions.ts";
 import type { SharedLsmStore } from "./shared_lsm_store.ts";
 import { OfflineReplica } from "./offline_replica.ts";
 import type { Replica, ReplicaSettings } from "./replica.ts";
 
-/** Of a deleted topic, until its files are gone. A partition's own directory ends with its number. */
+/**
+ * Marks the directory of a deleted partition until its files are removed. A live partition's directory ends with its
+ * number.
+ */
 const DELETED_SUFFIX = ".deleted";
 const STRAY_SUFFIX = "-stray";
-/** Kafka's id of the metadata topic. */
+/** Kafka's fixed id for the metadata topic. */
 const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
 export const METADATA_TOPIC = "__cluster_metadata";
 export const METADATA_GROUP = partitionName(METADATA_TOPIC_ID, 0);
 const METADATA_KEY = { topic: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partition: 0, engine: "log" } as const;
-/** The files of a new log. Those that could hold records are empty. */
+/** The files of a newly created log. */
 const NEW_FILE_REGEXP = /^(?:0{20}\.\w+|recovery-point|(?:leader-epoch-checkpoint|partition\.metadata)(?:\.tmp)?)$/;
 const PARTITION_DIRECTORY_REGEXP = /^(.+)-(\d{1,10})$/;
 
@@ -52,19 +55,19 @@ export interface PartitionStoreOptions {
   readonly random: Random;
   readonly tree: SharedLsmStore;
   readonly state: NodeState;
-  /** Null: the node is alone. */
+  /** Null on a single-node broker. */
   readonly member: ClusterMember | null;
-  readonly ruleOf?: RuleOf;
-  /** For the broker's log. */
+  readonly commitPolicyOf?: CommitPolicyFactory;
+  /** Writes to the broker's log. */
   readonly log?: ((level: "warn", message: string) => void) | undefined;
-  /** Left out: the node has no bucket. */
-  readonly pastOf?: ((present: LocalLog) => RemoteLog) | undefined;
+  /** Absent if the node has no tiered storage. */
+  readonly createRemoteLog?: ((local: LocalLog) => RemoteLog) | undefined;
 }
 
-/** For tests: the commit rule of a partition, in place of the one that it would have; null: that one. */
-export type RuleOf = (topic: string, partition: PartitionId, log: PartitionLog) => CommitPolicy | null;
+/** For tests: overrides a partition's commit policy. Returns null to use the default. */
+export type CommitPolicyFactory = (topic: string, partition: PartitionId, log: PartitionLog) => CommitPolicy | null;
 
-/** How a topic's partitions are stored, from its making to its end. */
+/** How a topic's partitions are stored. Fixed when the topic is created. */
 export type StorageEngine = "log" | "lsm";
 
 /** One incarnation of a topic. */
@@ -79,9 +82,9 @@ interface PartitionRef extends StoredTopic {
 }
 
 export interface PartitionKey extends PartitionRef {
-  /** Those that have its replicas; null: the node is alone. */
+  /** The assigned nodes, or null on a single-node broker. */
   readonly nodes: readonly NodeId[] | null;
-  /** Where a new log begins; default 0. */
+  /** The start offset of a new log. Default: 0. */
   readonly firstOffset?: Offset;
 }
 
@@ -96,22 +99,22 @@ interface OpenedLog {
   readonly report: RecoveryReport | null;
 }
 
-/** What the metadata say: for a directory by the topic's name, for the tree by its id alone. */
+/** Looks up partitions in the metadata: directories by topic name, LSM partitions by topic id only. */
 export interface KnownPartitions {
-  /** `topicId` empty: it cannot be read. */
+  /** `topicId` is empty if it cannot be read. */
   isDirectoryKnown(topic: string, partition: PartitionId, topicId: string): boolean;
-  standingOf(topicId: string, partition: PartitionId): Standing;
+  statusOf(topicId: string, partition: PartitionId): PartitionStatus;
 }
 
 export class PartitionStore {
   readonly #options: PartitionStoreOptions;
   readonly #tailCaches = new TailCacheBudget();
   readonly #producers = new ProducerBudget();
-  readonly #inTree: LsmPartitions;
+  readonly #lsmPartitions: LsmPartitions;
 
   constructor(options: PartitionStoreOptions) {
     this.#options = options;
-    this.#inTree = new LsmPartitions(options.tree, options.clock);
+    this.#lsmPartitions = new LsmPartitions(options.tree, options.clock);
   }
 
   /** Opens the LSM store if there is one. All its partitions share one WAL, so a truncation makes them all suspect. */
@@ -125,14 +128,16 @@ export class PartitionStore {
     await tree.openExisting(member === null ? undefined : { onSuspectedLoss });
   }
 
-  /** Makes an empty partition. Durable after `syncEntries`; the next start removes what a crash leaves of it. */
+  /**
+   * Creates an empty partition. It is durable after `syncEntries`; the next startup removes a partially created one.
+   */
   async create(key: PartitionKey): Promise<void> {
     if (key.engine === "lsm") {
       await this.#replaceCorruptLsmStore();
-      return await this.#inTree.create(key);
+      return await this.#lsmPartitions.create(key);
     }
     const location = this.#locate(key);
-    await this.#makeWay(location.directory);
+    await this.#clearPath(location.directory);
     await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
@@ -151,40 +156,43 @@ export class PartitionStore {
         const place = { topicId: parseUuid(group.slice(0, dash))!, partition: Number(group.slice(dash + 1)) };
         await copyPartition(from, to, place, onStep);
       }
-    }, (directory) => this.#makeWay(directory));
+    }, (directory) => this.#clearPath(directory));
   }
 
   /** A single broker leaves a corrupt store where it is: no peer has its partitions. */
   async #replaceCorruptLsmStore(): Promise<void> {
     const { tree, member } = this.#options;
-    if (member !== null && !member.isRecovering) await tree.replaceIfCorrupt((directory) => this.#makeWay(directory));
+    if (member !== null && !member.isRecovering) await tree.replaceIfCorrupt((directory) => this.#clearPath(directory));
   }
 
-  /** For a partition that only this node should have, and whose row is lost: who its replica was. Null: its log names others. */
+  /**
+   * Reconstructs the lost replica state of a partition that is assigned only to this node. Returns null if the log
+   * names other voters.
+   */
   async onlyVoterOf(key: PartitionKey, settings: ReplicaSettings): Promise<StoredReplica | null> {
     const { node, member } = this.#options;
-    // Its errors are reported when it is opened.
+    // Errors are reported later, by `open`.
     const opened = member === null ? null : await this.#openLog(key, settings).catch(() => null);
     await opened?.log.close();
     return opened === null ? firstReplica([node]) : this.#onlyVoterIn(opened.log, [node]);
   }
 
-  /** `began`: the nodes with which the partition began. */
-  #onlyVoterIn(log: PartitionLog, began: readonly NodeId[]): StoredReplica | null {
-    const voters = log.epochs.voterSets.at(-1)?.voters ?? firstReplica(began).voters;
+  /** `initialNodes` is the partition's assignment at creation. */
+  #onlyVoterIn(log: PartitionLog, initialNodes: readonly NodeId[]): StoredReplica | null {
+    const voters = log.epochs.voterSets.at(-1)?.voters ?? firstReplica(initialNodes).voters;
     if (voters.length !== 1 || voters[0]!.node !== this.#options.node) return null;
     return { epoch: 0, votedFor: null, incarnation: voters[0]!.incarnation, voters };
   }
 
-  /** Makes it durable that partitions are there: after creating, before the topic is announced. */
+  /** Makes newly created partitions durable. Call it before the topic is announced. */
   async syncEntries(engine: StorageEngine): Promise<void> {
-    if (engine === "lsm") return await this.#inTree.sync();
+    if (engine === "lsm") return await this.#lsmPartitions.sync();
     await this.#options.disk.syncDirectory(this.#options.path);
   }
 
   /**
-   * Opens a partition. One that is corrupt or missing comes back offline with the reason. In a cluster it then waits for
-   * a leader, see `RaftDriver.markCorrupt`.
+   * Opens a partition. A corrupt or missing partition is returned as an offline replica with the cause. In a cluster it
+   * then waits for a leader; see `RaftDriver.markCorrupt`.
    */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
@@ -223,7 +231,7 @@ export class PartitionStore {
     await state.put(group, { ...state.get(group)!, integrity: "corrupt" });
     if (key.engine === "lsm") {
       await this.#replaceCorruptLsmStore();
-      await this.removeFromTree(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
+      await this.removeFromLsmStore(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
         // A table that other partitions share is corrupt. The retry comes after the salvage.
         if (isCorruption(thrown)) tree.onCorruption();
         throw thrown;
@@ -245,18 +253,25 @@ export class PartitionStore {
     settings: ReplicaSettings,
     storage?: SegmentStorage,
   ): Replica {
-    const { node, clock, flushIntervalMs, member, ruleOf, pastOf } = this.#options;
+    const { node, clock, flushIntervalMs, member, commitPolicyOf, createRemoteLog } = this.#options;
     const { topic, topicId, partition, nodes } = key;
     const replicated = nodes === null ? null : { topic, topicId, partition, nodes };
     const joined = replicated === null ? null : member?.join(replicated, log) ?? null;
-    const rule = ruleOf?.(topic, partition, log) ?? joined;
+    const policy = commitPolicyOf?.(topic, partition, log) ?? joined;
     const replica = new LocalReplica(log, {
-      ...{ node, topic, partition, clock, settings, flushIntervalMs },
-      pastOf: pastOf && storage ? (replica) => pastOf({ topicId, replica, log, storage }) : null,
-      ...(rule === null ? {} : { rule }),
+      node,
+      topic,
+      partition,
+      clock,
+      settings,
+      flushIntervalMs,
+      createRemoteLog: createRemoteLog && storage
+        ? (replica) => createRemoteLog({ topicId, replica, log, storage })
+        : null,
+      ...(policy === null ? {} : { commitPolicy: policy }),
       ...(replicated === null
         ? {}
-        : { join: (wanted) => member?.join({ ...replicated, nodes: wanted }, log, [node]) ?? null }),
+        : { join: (assigned) => member?.join({ ...replicated, nodes: assigned }, log, [node]) ?? null }),
     });
     if (replicated !== null) member?.announce(replicated, replica);
     return replica;
@@ -284,7 +299,7 @@ export class PartitionStore {
   async #openFiles(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
     if (key.engine === "lsm") {
       const budgets = { tail: this.#tailCaches, producers: this.#producers };
-      return { log: await this.#inTree.open(key, settings.log, budgets), report: null };
+      return { log: await this.#lsmPartitions.open(key, settings.log, budgets), report: null };
     }
     const location = this.#locate(key);
     if (key.topicId === METADATA_TOPIC_ID) {
@@ -303,21 +318,22 @@ export class PartitionStore {
     return await openSegmentLog(location, settings.log, this.#tailCaches, this.#producers);
   }
 
-  /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine. */
-  async removeFromTree(
+  /** Deletes all LSM keys of the partitions in `[from, to)`, for topics of either engine. */
+  async removeFromLsmStore(
     { topicId, engine }: Pick<PartitionRef, "topicId" | "engine">,
     from: PartitionId,
     to: PartitionId,
   ): Promise<void> {
-    // A tree that could not be opened still has the records. Without their rows no start would remove them.
+    // A store that failed to open still holds the records. Reporting success would drop their replica state, and no
+    // later startup would delete them.
     const { failure } = this.#options.tree;
     if (engine === "lsm" && failure !== null) throw failure;
-    await this.#inTree.remove(topicId, from, to);
+    await this.#lsmPartitions.remove(topicId, from, to);
   }
 
   /**
-   * Removes a partition's files, unless the directory is another incarnation's. The rename comes first: a crash in
-   * between leaves a name that no topic has.
+   * Removes a partition's directory, unless it belongs to another topic with the same name. The directory is renamed
+   * first, so a crash cannot leave a partial log under a valid partition name.
    */
   async removeDirectory(key: PartitionRef): Promise<void> {
     if (key.engine === "lsm") return;
@@ -326,7 +342,7 @@ export class PartitionStore {
     const topicId = await loadPartitionMetadata(disk, directory);
     if (topicId !== null && topicId !== key.topicId) return;
     const removed = `${path}/${key.topicId}-${key.partition}${DELETED_SUFFIX}`;
-    await removeTree(disk, removed);
+    await removeRecursively(disk, removed);
     try {
       await disk.rename(directory, removed);
     } catch (thrown) {
@@ -334,41 +350,41 @@ export class PartitionStore {
       throw thrown;
     }
     await disk.syncDirectory(path);
-    await removeTree(disk, removed);
+    await removeRecursively(disk, removed);
   }
 
   /**
-   * Cleans up at the start: finishes removals, sets aside every unknown partition directory. A directory that is set
-   * aside is never read again and never removed by itself. Returns the names set aside; `isComplete`: nothing of a deleted
-   * topic is left, so that it can be forgotten.
+   * Startup cleanup: finishes interrupted deletions and quarantines every unknown partition directory. A quarantined
+   * (stray) directory is never read again and never deleted automatically. Returns the names of the strays.
+   * `isComplete` is true if no data of a deleted topic remains, so the metadata can forget it.
    */
-  async sweep(known: KnownPartitions): Promise<{ readonly setAside: string[]; readonly isComplete: boolean }> {
+  async removeOrphans(known: KnownPartitions): Promise<{ readonly strays: string[]; readonly isComplete: boolean }> {
     const { disk, path } = this.#options;
-    const { setAside, isComplete } = await this.#inTree.sweep(known.standingOf);
+    const { strays, isComplete } = await this.#lsmPartitions.removeOrphans(known.statusOf);
     for (const name of await disk.list(path)) {
-      if (name.endsWith(DELETED_SUFFIX)) await removeTree(disk, `${path}/${name}`);
+      if (name.endsWith(DELETED_SUFFIX)) await removeRecursively(disk, `${path}/${name}`);
     }
     const found = (await this.#directories()).filter(({ topic, partition, topicId }) =>
-      // Damage is told when the partition is opened, not hidden by moving it away.
+      // Leave a corrupt directory in place, so that opening the partition reports the corruption.
       !known.isDirectoryKnown(topic, partition, topicId)
     );
     for (const place of found) {
-      if (known.standingOf(place.topicId, place.partition) === "deleted") await this.removeDirectory(place);
-      else if (await this.#setAside(`${path}/${place.name}`)) setAside.push(place.name);
+      if (known.statusOf(place.topicId, place.partition) === "deleted") await this.removeDirectory(place);
+      else if (await this.#quarantine(`${path}/${place.name}`)) strays.push(place.name);
     }
-    return { setAside, isComplete };
+    return { strays, isComplete };
   }
 
-  /** Every partition that there is something of, as `<topic id>-<partition>`. */
+  /** Every partition that has data on this node, as `<topic id>-<partition>`. */
   async groups(): Promise<string[]> {
     const named = (await this.#directories()).filter(({ topicId }) => topicId !== "");
     return [
       ...named.map(({ topicId, partition }) => partitionName(topicId, partition)),
-      ...await this.#inTree.groups(),
+      ...await this.#lsmPartitions.groups(),
     ];
   }
 
-  /** Those of topics. The topic id is empty where it cannot be read. */
+  /** The partition directories, except the metadata log's. The topic id is empty if it cannot be read. */
   async #directories(): Promise<(PartitionRef & { readonly name: string })[]> {
     const { disk, path } = this.#options;
     const found = (await disk.list(path)).flatMap((name) => {
@@ -383,8 +399,8 @@ export class PartitionStore {
   }
 
   /**
-   * The metadata log: created when `isNew`. In a cluster all nodes have a replica, and one that is corrupt or missing
-   * comes back offline until `rebuildMetadataLog`. Where no other replica could repair it, this fails instead.
+   * Opens the metadata log, creating it first if `isNew`. In a cluster every node has a replica; a corrupt or missing
+   * one is returned offline until `rebuildMetadataLog`. Fails instead if no other replica could repair it.
    */
   async openMetadataLog(isNew: boolean, settings: ReplicaSettings): Promise<Replica> {
     const { disk, path, node, member, state, random } = this.#options;
@@ -394,7 +410,7 @@ export class PartitionStore {
     const founders = member?.founders.map(({ id }) => id) ?? [node];
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
     if (isNew) {
-      await removeTree(disk, location.directory);
+      await removeRecursively(disk, location.directory);
       await createLog(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
@@ -429,22 +445,23 @@ export class PartitionStore {
     return { disk, clock, directory, run: state.bootId, guard, identity: identityOf(key.topicId, key.partition) };
   }
 
-  async #makeWay(directory: string): Promise<void> {
+  async #clearPath(directory: string): Promise<void> {
     const { disk, path } = this.#options;
     if (await disk.status(directory) === null) return;
     const found = directory.slice(path.length + 1);
     if (!(await disk.list(path)).includes(found)) {
-      const detail = `${path} has ${found} under another spelling: its file system ignores case. Choose another name`;
+      const detail = `Cannot create ${found}: ${path} is on a case-insensitive file system and has a directory ` +
+        `whose name differs only in case. Choose another topic name`;
       throw new SentinelError("invalid_topic", detail);
     }
-    await this.#setAside(directory);
+    await this.#quarantine(directory);
   }
 
-  /** False: it was a log that never had a record, and is removed. */
-  async #setAside(directory: string): Promise<boolean> {
+  /** Renames a directory to `*-stray`. A log that never had a record is deleted instead, and the result is false. */
+  async #quarantine(directory: string): Promise<boolean> {
     const { disk, path } = this.#options;
     if (await isNewLog(disk, directory)) {
-      await removeTree(disk, directory);
+      await removeRecursively(disk, directory);
       return false;
     }
     for (let attempt = 0;; attempt += 1) {
@@ -488,11 +505,11 @@ async function isNewLog(disk: Disk, directory: string): Promise<boolean> {
   return true;
 }
 
-async function removeTree(disk: Disk, directory: string): Promise<void> {
+async function removeRecursively(disk: Disk, directory: string): Promise<void> {
   const status = await disk.status(directory);
   if (status === null) return;
   if (status.kind === "directory") {
-    for (const name of await disk.list(directory)) await removeTree(disk, `${directory}/${name}`);
+    for (const name of await disk.list(directory)) await removeRecursively(disk, `${directory}/${name}`);
   }
   await disk.remove(directory);
 }

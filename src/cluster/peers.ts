@@ -1,55 +1,57 @@
-/** The other nodes of the cluster, as the parts of a broker reach them. */
+/** The interfaces through which a broker communicates with the other nodes of its cluster. */
 import type { Address } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { RefCount } from "../bytes/ref_count.ts";
 import type { DataDirectory, InitialVoter } from "../storage/data_directory.ts";
 
-/** A question to another node. */
+/** An in-flight RPC. */
 export interface PendingCall {
   /**
-   * The answer. Fails with `RpcError` when there is none. A refusal by the other node is an answer too. The caller
-   * decodes it.
+   * The encoded response, which may be an error response from the peer. Fails with `RpcError` if no response arrives.
    */
   readonly result: Promise<Uint8Array>;
-  /** The caller waits no longer: the other node should answer now, with what it has. */
+  /** Tells the peer that the caller has stopped waiting, so that it responds immediately with what it has. */
   cancel(): void;
 }
 
 export interface Peers {
-  /** Whether records should be read for this node now: little waits for its connection. */
+  /** Whether the connection to this node has capacity for more records. */
   hasCapacity(to: NodeId): boolean;
-  /** Sends one of Raft's frames. It may be lost, late or doubled. `onSent`: its memory is free; maybe never called. */
+  /**
+   * Sends a Raft frame, which may be lost, delayed or duplicated. `onSent` is called when the frame's memory can be
+   * reused; it may never be called.
+   */
   send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void;
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall;
-  /** Whether something has come from this node in the last seconds; always true of this node itself. */
+  /** Whether anything was received from the node in the last few seconds. Always true for this node. */
   isUp(node: NodeId): boolean;
 }
 
-/** An empty node that wants to be in the cluster. */
+/** An empty node that requests to join the cluster. */
 export interface JoiningNode {
   readonly directoryId: string;
-  /** Where other nodes reach it. */
+  /** The node's peer address. */
   readonly address: Address;
 }
 
-/** What comes from other nodes. */
+/** Handlers for traffic from other nodes. */
 export interface PeerEvents {
-  /** Makes a newcomer a node of the cluster; says which one, and who is there. Fails with a `SentinelError`. */
-  onJoin(newcomer: JoiningNode): Promise<{ readonly nodeId: NodeId; readonly nodes: readonly InitialVoter[] }>;
-  /** With a lease, the frame's memory is used again after the call, unless somebody holds it. */
-  onFrame(from: NodeId, frame: Uint8Array, lease?: RefCount | null): void;
-  /** Answers a question. `cancel` is called when the other node waits no longer. Never fails. */
+  /** Registers a joining node and returns its id and the current nodes. Fails with a `SentinelError`. */
+  onJoin(joiningNode: JoiningNode): Promise<{ readonly nodeId: NodeId; readonly nodes: readonly InitialVoter[] }>;
+  /** If `refCount` is given, the frame's memory is reused after the call unless the handler retains it. */
+  onFrame(from: NodeId, frame: Uint8Array, refCount?: RefCount | null): void;
+  /** Handles an RPC request. `cancel` is called when the peer stops waiting. Never fails. */
   onCall(from: NodeId, request: Uint8Array): PendingCall;
-  /** The node can be reached now. */
+  /** The node has become reachable. */
   onConnected(node: NodeId): void;
-  /** The process on that node has ended: its connections have closed, and new ones are refused. */
+  /** The node's process has exited: its connections have closed, and new ones are refused. */
   onStopped(node: NodeId): void;
 }
 
-/** No answer has come from the other node. */
+/** No response was received from the peer. */
 export class RpcError extends Error {
   override readonly name = "RpcError";
-  /** The call may have arrived: it may be done already, or be done later. */
+  /** True if the request may have reached the peer, so it may have been executed or may still be. */
   readonly wasSent: boolean;
 
   constructor(detail: string, wasSent: boolean) {
@@ -58,7 +60,7 @@ export class RpcError extends Error {
   }
 }
 
-/** A node of the cluster, as other nodes reach it. */
+/** A node's id and peer address. */
 export interface PeerAddress {
   readonly id: NodeId;
   readonly address: Address;
@@ -66,22 +68,25 @@ export interface PeerAddress {
 
 /** A broker's identity in its cluster, and its way to reach the other nodes. */
 export interface ClusterNode {
-  /** Locked, and of this cluster: it says the cluster's id and this node's. */
+  /** The locked data directory, which holds the cluster id and this node's id. */
   readonly directory: DataDirectory;
   /**
-   * The nodes that founded the cluster: the first voters of the metadata log. Of a node that came later, those that were in
-   * it then, this one too.
+   * The nodes that bootstrapped the cluster: the initial voters of the metadata log. On a node that joined later, the
+   * cluster's nodes at that time, including itself.
    */
   readonly founders: readonly InitialVoter[];
   readonly peers: Peers;
   /** Set by `sentinel cluster recover`, which opens the directory without peers. */
   readonly isRecovering?: boolean;
-  /** Only in a recovery: whether this node's replica becomes the only voter of a group that has these voters. Not safe. */
-  readonly goesOnAlone?: (voters: readonly NodeId[]) => boolean;
-  /** From now on `events` hears what comes. Frames that came before are lost, questions have waited. */
+  /**
+   * Set only during unsafe recovery. Returns whether this node's replica becomes the sole voter of a group with these
+   * voters.
+   */
+  readonly becomesSoleVoter?: (voters: readonly NodeId[]) => boolean;
+  /** Starts delivering to `events`. Frames received earlier were dropped; earlier RPC requests were queued. */
   begin(events: PeerEvents): void;
-  /** Where the other nodes are, and who was removed, as the metadata say. The founders are known before. */
-  setNodes(nodes: readonly PeerAddress[], gone?: readonly NodeId[]): void;
+  /** Updates the peer addresses and removed nodes from the metadata. The initial voters are known without this call. */
+  setNodes(nodes: readonly PeerAddress[], removed?: readonly NodeId[]): void;
   /** Closes all connections. */
   close(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the Raft groups of a node: one for each partition that has several replicas. It gives them time and messages,
- * stores their votes before anything that rests on them leaves, and feeds the followers from the log.
+ * Runs a node's Raft groups, one per replicated partition. The driver delivers ticks and messages to each group,
+ * persists its vote before sending any message that depends on it, and replicates the log to its followers.
  */
 import { AssertionError } from "../base/assert.ts";
 import { PlatformError, SentinelError } from "../base/errors.ts";
@@ -25,9 +25,9 @@ import { batchesOf, decodeRaftFrame, type GroupMessage, RaftFrameWriter } from "
 import { ReplicatedLog } from "./replicated_log.ts";
 import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
-/** A group: for other nodes, and for people. */
+/** Identifies a Raft group: `id` on the wire, `name` in log messages. */
 export interface RaftGroupId {
-  /** Never given twice: a topic that was deleted and made again has other groups. */
+  /** Never reused: a topic that is deleted and recreated gets new groups. */
   readonly id: string;
   readonly name: string;
 }
@@ -38,19 +38,21 @@ export interface RaftDriverOptions {
   readonly random: Random;
   readonly votes: VoteStore;
   readonly peers: Pick<Peers, "hasCapacity" | "send">;
-  /** False: what this node says of where replicas belong may be out of date, so no voters are changed. */
-  readonly knowsMembers?: () => boolean;
+  /**
+   * Returns false while this node's replica assignments may be stale. No membership changes are made during that time.
+   */
+  readonly isAssignmentCurrent?: () => boolean;
   /** See `RaftGroup.isAbandoned`. */
   readonly isAbandoned?: (node: NodeId) => boolean;
-  /** A corrupt replica of the group with this id has heard from a leader: its log should be rebuilt and `join` again. */
+  /** Called when a leader has contacted a corrupt replica. The handler should rebuild the log and call `join` again. */
   readonly onRebuild?: (group: string) => void;
   /** A replica has gone offline: `storage_error` for corruption, `internal` for a violated invariant. */
   readonly onError?: ((error: SentinelError) => void) | undefined;
-  /** For the broker's log. */
+  /** Writes to the broker's log. */
   readonly log?: ((level: "info" | "warn", message: string) => void) | undefined;
 }
 
-/** What the members of all groups have in common. */
+/** Options shared by all group members on this node. */
 interface MemberOptions extends RaftDriverOptions {
   readonly outbox: RaftOutbox;
 }
@@ -68,11 +70,11 @@ export class RaftDriver {
   }
 
   /**
-   * Makes the log a replica of its group, which these nodes should have. The first one of a new group begins an election at
-   * once. `began`: those with which the group began, if nothing is stored of the replica.
+   * Adds the log to its Raft group. `nodes` is the current assignment. The first voter of a new group campaigns
+   * immediately. `initialNodes` is the initial voter set, used only if the replica has no stored state.
    */
-  join(group: RaftGroupId, log: PartitionLog, nodes: readonly NodeId[], began = nodes): CommitPolicy {
-    const stored = this.#options.votes.get(group.id) ?? firstReplica(began);
+  join(group: RaftGroupId, log: PartitionLog, nodes: readonly NodeId[], initialNodes = nodes): CommitPolicy {
+    const stored = this.#options.votes.get(group.id) ?? firstReplica(initialNodes);
     const onClose = (): void => void this.#members.delete(group.id);
     const onCorrupt = (): void => this.markCorrupt(group.id, log.committedOffset);
     const member = new GroupMember(group, { log, nodes, stored, onClose, onCorrupt }, this.#options);
@@ -93,10 +95,10 @@ export class RaftDriver {
     if (this.#members.size > 0) this.#timer = this.#options.clock.after(LIMITS.raftTickMs, () => this.#tick());
   }
 
-  /** What another node has sent. Bytes that are no message are passed over, as if they were lost. */
-  receive(from: NodeId, bytes: Uint8Array, lease: RefCount | null = null): void {
+  /** Handles a frame from another node. Invalid messages are dropped, which Raft treats as message loss. */
+  receive(from: NodeId, bytes: Uint8Array, refCount: RefCount | null = null): void {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
-      for (const batch of batchesOf(message)) batch.setRefCount(lease);
+      for (const batch of batchesOf(message)) batch.setRefCount(refCount);
       const replica = this.#members.get(group) ?? this.#corrupt.get(group)?.replica;
       replica?.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
     }
@@ -109,29 +111,31 @@ export class RaftDriver {
   markCorrupt(group: string, committedOffset: Offset): void {
     const { votes, outbox, clock, onRebuild } = this.#options;
     const replica = new CorruptReplica({
-      ...{ group, votes, committedOffset },
+      group,
+      votes,
+      committedOffset,
       send: (to, fromIncarnation, message) =>
         outbox.send(to.node, { group, fromIncarnation, toIncarnation: to.incarnation, message }),
       onLeader: () => onRebuild?.(group),
     });
-    this.#corrupt.set(group, { replica, untilMs: electedUntilMs(clock) });
+    this.#corrupt.set(group, { replica, untilMs: electionDeadlineMs(clock) });
   }
 
-  /** The process on that node has ended: its connections have closed, and new ones are refused. */
+  /** The node's process has exited: its connections have closed, and new ones are refused. */
   nodeStopped(node: NodeId): void {
     for (const member of this.#members.values()) member.nodeStopped(node);
   }
 
   /**
-   * Hands everything that this node leads to others, before it stops. Resolves when it knows the new leaders, when no
-   * possible leader is connected, or after `msMax`.
+   * Transfers all of this node's leaderships before a shutdown. Resolves when the new leaders are known, when no other
+   * voter is connected, or after `msMax`.
    */
   async transferLeadership(msMax: number): Promise<void> {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + msMax;
     const led = new Set<GroupMember>();
     while (true) {
-      // Another node may have handed something over to this one before it knew that it stops.
+      // A peer may transfer a partition to this node before it learns of the shutdown.
       for (const member of this.#members.values()) if (member.leader === this.#options.node) led.add(member);
       for (const member of led) if (!member.transferLeadership()) led.delete(member);
       if (led.size === 0 || clock.monotonicMs() >= untilMs) return;
@@ -139,7 +143,7 @@ export class RaftDriver {
     }
   }
 
-  /** Whether each replica of this node has had what its leader knew to be committed. */
+  /** Whether every replica on this node has reached its leader's commit offset. */
   get hasCaughtUp(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     return [...this.#corrupt.values()].every(({ untilMs }) => nowMs >= untilMs) &&
@@ -159,11 +163,11 @@ interface JoiningReplica {
   readonly nodes: readonly NodeId[];
   readonly stored: StoredReplica;
   readonly onClose: () => void;
-  /** The log has turned out to be corrupt. */
+  /** Called when the log is found to be corrupt. */
   readonly onCorrupt: () => void;
 }
 
-/** The commit rule of a partition with several replicas. */
+/** The commit policy of a replicated partition. */
 class GroupMember implements CommitPolicy {
   onRole: (() => void) | null = null;
   onLeadershipLost: ((error: SentinelError) => void) | null = null;
@@ -177,34 +181,37 @@ class GroupMember implements CommitPolicy {
   readonly #onClose: () => void;
   readonly #onCorrupt: () => void;
   #group: RaftGroup;
-  /** While a vote is stored, messages wait. More than so many are dropped, as a network may do. */
+  /**
+   * Messages queued while a vote is being persisted. Beyond `raftWaitingMessagesMax` they are dropped, which Raft
+   * tolerates.
+   */
   #waiting: (() => void)[] | null = null;
-  /** Those that should have replicas; see `Replica.setMembers`. */
+  /** The assigned nodes; see `Replica.setMembers`. */
   #nodes: readonly NodeId[];
-  /** When they changed. A voter that has not answered since may have died just before. */
+  /** When the assignment last changed. A voter that has not replied since then may already be down. */
   #assignedMs = -Infinity;
   #observers: readonly NodeId[] = [];
-  /** Leader: those that get the log and do not vote yet. */
+  /** Leader only: replicas that receive the log but do not vote yet. */
   #learners: readonly ReplicaId[] = [];
   #stored: StoredReplica;
   /** The end of the newest committed voter set that was given to the vote store. */
   #storedVotersOffset: Offset = 0;
   #isStoringVoters = false;
-  /** Followers for whom a part of the log is being read from the disk. */
+  /** Followers for which a disk read is in flight. */
   readonly #reading = new Set<NodeId>();
-  #isFeedDue = false;
-  /** Until then `tick` has nothing to look at. With thousands of groups, even looking is costly. */
-  #restsUntilMs = 0;
+  #isReplicationScheduled = false;
+  /** `tick` returns early until this time. With thousands of groups, even its checks are expensive. */
+  #idleUntilMs = 0;
   #wasLeading = false;
-  /** Until then a leader should be known. */
-  readonly #electedUntilMs: number;
+  /** The time by which a leader should have been elected. */
+  readonly #electionDeadlineMs: number;
   #hasCaughtUp = false;
-  /** A follower that needs more than its connection has room for. */
-  #heldUpBy: NodeId | null = null;
+  /** A follower whose replication is blocked because its connection is at capacity. */
+  #blockedFollower: NodeId | null = null;
   readonly #trims = new QuorumWaiters();
   readonly #confirmations = new QuorumWaiters();
-  /** What `onRole` told last. */
-  #told: Pick<CommitPolicy, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
+  /** The state last reported through `onRole`. */
+  #reportedRole: Pick<CommitPolicy, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
   /** The leader epoch in which the log was last seen empty; see `#mayMissTombstones`. */
   #emptyInEpoch: Epoch = -1;
   #isClosed = false;
@@ -225,12 +232,12 @@ class GroupMember implements CommitPolicy {
     this.#onCorrupt = onCorrupt;
     this.#raftLog = new ReplicatedLog(log, stored.voters, clock);
     this.#raftLog.storedMinEndOffset = this.#minEndOffset;
-    this.#electedUntilMs = electedUntilMs(clock);
+    this.#electionDeadlineMs = electionDeadlineMs(clock);
     this.#group = this.#newGroup();
     log.unsentOffset = () => this.#unsentOffset;
     if (stored.integrity !== undefined) this.#logSuspect();
-    if (this.#isFirstVoter) this.#input(() => this.#group.campaign(clock.monotonicMs()));
-    else this.#drive();
+    if (this.#isFirstVoter) this.#apply(() => this.#group.campaign(clock.monotonicMs()));
+    else this.#processOutput();
   }
 
   #newGroup(): RaftGroup {
@@ -281,7 +288,7 @@ class GroupMember implements CommitPolicy {
 
   beginCompaction(): Offset {
     const { minMatchOffset } = this.#group;
-    this.#raftLog.noteDropped(minMatchOffset);
+    this.#raftLog.recordDroppedTombstones(minMatchOffset);
     return minMatchOffset;
   }
 
@@ -294,8 +301,8 @@ class GroupMember implements CommitPolicy {
   }
 
   /**
-   * The other replicas trim first. This one follows when a majority is sure to begin there: then no later leader shows what
-   * is gone.
+   * The followers trim first. The leader trims once a majority has the new log start offset durably, so that no later
+   * leader can expose the deleted records again.
    */
   async trimBefore(offset: Offset): Promise<void> {
     const raftLog = this.#raftLog;
@@ -303,7 +310,7 @@ class GroupMember implements CommitPolicy {
       return await this.#log.trimBefore(offset);
     }
     raftLog.wantedStart = Math.max(raftLog.wantedStart, offset);
-    await this.#askMajority(this.#trims, () => {
+    await this.#waitForQuorum(this.#trims, () => {
       const { voters } = raftLog;
       const followers = this.#group.followers.filter(({ replica, startOffset }) =>
         startOffset >= offset && isIn(voters, replica)
@@ -314,16 +321,18 @@ class GroupMember implements CommitPolicy {
   }
 
   confirmLeadership(): Promise<void> {
-    return this.#askMajority(this.#confirmations, (round) => this.#group.confirmedRound >= round);
+    return this.#waitForQuorum(this.#confirmations, (round) => this.#group.confirmedRound >= round);
   }
 
-  /** Begins a round of heartbeats, and waits for what their answers should say. */
-  async #askMajority(waits: QuorumWaiters, isConfirmed: (round: number) => boolean): Promise<void> {
-    if (this.#isClosed || !this.isLeader) throw new SentinelError("not_leader", `${this.#name} is not led here`);
+  /** Starts a heartbeat round and waits until the replies satisfy `isConfirmed`. */
+  async #waitForQuorum(waiters: QuorumWaiters, isConfirmed: (round: number) => boolean): Promise<void> {
+    if (this.#isClosed || !this.isLeader) {
+      throw new SentinelError("not_leader", `This node is not the leader of ${this.#name}`);
+    }
     const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
-    const answered = waits.until(() => isConfirmed(round));
-    this.#input(() => {});
-    await answered;
+    const confirmed = waiters.until(() => isConfirmed(round));
+    this.#apply(() => {});
+    await confirmed;
   }
 
   get #isFirstVoter(): boolean {
@@ -335,52 +344,58 @@ class GroupMember implements CommitPolicy {
     return this.#hasCaughtUp ||= this.isLeader;
   }
 
-  /** A group that finds no leader has nothing to wait for. */
+  /** Also true if the group has failed to elect a leader in time, because there is then no leader to catch up with. */
   get hasCaughtUp(): boolean {
-    return this.isCurrent || (this.leader === null && this.#options.clock.monotonicMs() >= this.#electedUntilMs);
+    return this.isCurrent || (this.leader === null && this.#options.clock.monotonicMs() >= this.#electionDeadlineMs);
   }
 
-  // -- What goes in -------------------------------------------------------------------------------------------------
+  // -- Input --------------------------------------------------------------------------------------------------------
 
   tick(nowMs: number): void {
-    if (nowMs < this.#restsUntilMs) return;
-    if (this.#isUnled) this.#input(() => this.#group.campaign(nowMs));
-    if (this.#log.isFull) this.#bearFullDisk();
-    // The answers say how far the others are.
-    if (!this.#trims.isEmpty) this.#input(() => void this.#group.confirmLeadership(nowMs));
-    const isHeldUp = this.#heldUpBy !== null && this.#options.peers.hasCapacity(this.#heldUpBy);
-    const isDue = isHeldUp || nowMs >= this.#group.dueMs || this.#log.failure !== null;
+    if (nowMs < this.#idleUntilMs) return;
+    if (this.#needsFirstElection) this.#apply(() => this.#group.campaign(nowMs));
+    if (this.#log.isFull) this.#handleFullDisk();
+    // Heartbeat replies carry the followers' log start offsets, which pending trims wait for.
+    if (!this.#trims.isEmpty) this.#apply(() => void this.#group.confirmLeadership(nowMs));
+    const isUnblocked = this.#blockedFollower !== null && this.#options.peers.hasCapacity(this.#blockedFollower);
+    const isDue = isUnblocked || nowMs >= this.#group.dueMs || this.#log.failure !== null;
     if (!isDue) return;
-    this.#raftLog.followTrim();
-    this.#input(() => {
+    this.#raftLog.applyTrim();
+    this.#apply(() => {
       this.#group.tick(nowMs);
-      if (this.#group.isReady) this.#keepMembers(nowMs);
+      if (this.#group.isReady) this.#reconcileMembers(nowMs);
     });
   }
 
-  /** A leader hands over to a voter that has stored more than it could. Where all are full it stays, and serves reads. */
-  #bearFullDisk(): void {
+  /**
+   * A leader with a full disk transfers leadership to a voter that has stored more. If all disks are full, it stays
+   * leader and serves reads.
+   */
+  #handleFullDisk(): void {
     this.#log.retryWrite();
     const { writtenOffset } = this.#log;
     this.#group.followers.some(({ replica, matchOffset }) =>
-      matchOffset > writtenOffset && this.handOverTo(replica.node)
+      matchOffset > writtenOffset && this.transferLeadershipTo(replica.node)
     );
   }
 
-  /** A new partition has had no leader yet, and its first replica should be it: the others may not have been there before. */
-  get #isUnled(): boolean {
+  /**
+   * Whether this is the first voter of a new partition that has had no leader yet. It keeps campaigning, because the
+   * other replicas may not have existed at its previous attempt.
+   */
+  get #needsFirstElection(): boolean {
     return this.epoch === 0 && this.leader === null && this.#log.endOffset === 0 && this.#isFirstVoter;
   }
 
-  /** One step of the leader towards the replicas that the partition should have. One that was made again is another one. */
-  #keepMembers(nowMs: number): void {
-    if (this.#nodes.length === 0 || this.#options.knowsMembers?.() === false) return;
+  /** Leader only: takes one step toward the assigned replica set. A recreated replica counts as a different replica. */
+  #reconcileMembers(nowMs: number): void {
+    if (this.#nodes.length === 0 || this.#options.isAssignmentCurrent?.() === false) return;
     const [group, { voters }] = [this.#group, this.#raftLog];
     const isInPlace = this.#learners.length + this.#observers.length === 0 && voters.length === this.#nodes.length &&
-      this.#nodes.every((node) => group.presentOn(node) === null && voters.some((voter) => voter.node === node));
+      this.#nodes.every((node) => group.replacementOn(node) === null && voters.some((voter) => voter.node === node));
     if (isInPlace) return;
     const members = [...this.#nodes, ...this.#observers].map((node) =>
-      group.presentOn(node) ?? voters.find((voter) => voter.node === node) ?? { node, incarnation: 0 }
+      group.replacementOn(node) ?? voters.find((voter) => voter.node === node) ?? { node, incarnation: 0 }
     );
     const wanted = members.slice(0, this.#nodes.length);
     const learners = members.filter((replica) => !isIn(voters, replica));
@@ -391,14 +406,17 @@ class GroupMember implements CommitPolicy {
     const stateOf = (replica: ReplicaId): Progress | undefined =>
       group.followers.find((follower) => isSameReplica(follower.replica, replica));
     const next = nextVoterSet({
-      ...{ me: this.#me, voters, wanted },
+      me: this.#me,
+      voters,
+      wanted,
       hasCaughtUp: (replica) => stateOf(replica)?.hasCaughtUp ?? false,
-      isGone: (replica) =>
-        !isSameReplica(group.presentOn(replica.node) ?? replica, replica) || stateOf(replica)?.hasAnswered === false ||
-        (stateOf(replica)?.heardMs ?? Infinity) <= Math.max(nowMs - LIMITS.raftElectionMs, this.#assignedMs),
+      isDown: (replica) =>
+        !isSameReplica(group.replacementOn(replica.node) ?? replica, replica) ||
+        stateOf(replica)?.hasReplied === false ||
+        (stateOf(replica)?.lastReplyMs ?? Infinity) <= Math.max(nowMs - LIMITS.raftElectionMs, this.#assignedMs),
     });
     if (next === null) return;
-    // A leader that is to be removed hands over first, so that every waiting append gets an answer.
+    // A leader that is being removed transfers leadership first, so that every pending append gets a definite result.
     if (!isIn(next, this.#me)) group.transferLeadership(nowMs);
     else group.changeVoters(next);
   }
@@ -409,24 +427,24 @@ class GroupMember implements CommitPolicy {
     if (message.kind === "AppendEntries" && message.batches.length > 0 && message.epoch > this.epoch) {
       this.receive(from, toIncarnation, { ...message, batches: [] });
     }
-    this.#accept(() => {
+    this.#applyOrQueue(() => {
       if (toIncarnation !== this.#me.incarnation) return;
       const isEmptied = message.kind === "InstallSnapshot" && message.onlyAtEnd === this.#log.endOffset;
-      if (isEmptied && message.epoch >= this.epoch) this.#becomeAnother(() => this.#take(from, message));
-      else this.#take(from, message);
+      if (isEmptied && message.epoch >= this.epoch) this.#startNewIncarnation(() => this.#step(from, message));
+      else this.#step(from, message);
     });
   }
 
-  #take(from: ReplicaId, message: RaftMessage): void {
+  #step(from: ReplicaId, message: RaftMessage): void {
     if (isFromLeader(message)) this.leaderMessages += 1;
-    // A log that has failed cannot follow. Heartbeats tell the leader so.
+    // A failed log cannot accept records. The replies to heartbeats report that to the leader.
     if (this.#log.failure !== null && changesLog(message)) return;
     if (message.kind === "AppendEntries" && this.#mayMissTombstones(message)) this.#discardLog();
-    // First: the new leader's message may commit other records at the offsets that producers wait for here.
+    // Fail pending appends first: the new leader's message may commit different records at their offsets.
     if (isFromLeader(message) && message.epoch > this.epoch) this.#endLeadership();
     this.#group.receive(from, message, this.#options.clock.monotonicMs());
     if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
-    // A replica that was made again is there when it votes.
+    // A recreated replica has caught up only once it is a voter again.
     const isMember = this.isVoter || !this.#nodes.includes(this.#me.node);
     this.#hasCaughtUp ||= isMember && !this.isSuspect && this.#log.committedOffset >= message.commitOffset;
   }
@@ -453,7 +471,7 @@ class GroupMember implements CommitPolicy {
     this.#group = this.#newGroup();
   }
 
-  /** The mark is stored, because a normal start does not read enough of the log to find the corruption again. */
+  /** The corruption is persisted, because a normal startup does not read enough of the log to detect it again. */
   onCorruption(cause: SentinelError): void {
     if (this.#isClosed || isSoleVoter(this.#raftLog, this.#me.node)) return;
     this.#storeLater({ integrity: "corrupt", minEndOffset: Math.max(this.#minEndOffset, this.#log.committedOffset) });
@@ -465,77 +483,78 @@ class GroupMember implements CommitPolicy {
   /** From now on this replica sends nothing and serves nothing. */
   #goOffline(error: SentinelError): void {
     this.#isOffline = true;
-    this.#tellRole();
+    this.#notifyRoleChange();
     this.close();
     this.#log.fail(error.code === "storage_error" ? error : new SentinelError("storage_error", error.message));
     this.#options.onError?.(error);
   }
 
   /**
-   * A learner takes a new id before it `forgets` its log. It may have been a voter once: under its old id it would be one
-   * again while it copies those times, without the records that it has answered.
+   * Gives a learner a new incarnation before `resetLog` empties its log. The learner may once have been a voter. Under
+   * its old id it would become a voter again while it replicates that part of the log, but without the records it had
+   * acknowledged.
    */
-  #becomeAnother(forgets: () => void): void {
+  #startNewIncarnation(resetLog: () => void): void {
     const { node, random } = this.#options;
     this.#stored = { ...newReplica(random), epoch: this.epoch };
     this.#me = { node, incarnation: this.#stored.incarnation };
     this.#group = this.#newGroup();
     this.#learners = [];
-    this.#waiting = [forgets];
+    this.#waiting = [resetLog];
     void this.#storeVote({ epoch: this.epoch, votedFor: null }, () => {});
   }
 
-  #accept(give: () => void): void {
-    if (this.#waiting === null) this.#input(give);
-    else if (this.#waiting.length < LIMITS.raftWaitingMessagesMax) this.#waiting.push(give);
+  #applyOrQueue(action: () => void): void {
+    if (this.#waiting === null) this.#apply(action);
+    else if (this.#waiting.length < LIMITS.raftWaitingMessagesMax) this.#waiting.push(action);
   }
 
   nodeStopped(node: NodeId): void {
-    this.#input(() => this.#group.nodeStopped(node, this.#options.clock.monotonicMs()));
+    this.#apply(() => this.#group.nodeStopped(node, this.#options.clock.monotonicMs()));
   }
 
-  /** False: another node leads, or no other node could. */
+  /** Returns false if another node is the leader, or if no other voter is reachable. */
   transferLeadership(): boolean {
     const { node } = this.#me;
-    const isHeard = this.#raftLog.voters.some((voter) =>
+    const hasReachableVoter = this.#raftLog.voters.some((voter) =>
       voter.node !== node && this.#options.peers.hasCapacity(voter.node)
     );
-    if (this.#isClosed || !isHeard) return false;
-    this.#input(() => this.#group.transferLeadership(this.#options.clock.monotonicMs()));
+    if (this.#isClosed || !hasReachableVoter) return false;
+    this.#apply(() => this.#group.transferLeadership(this.#options.clock.monotonicMs()));
     return this.leader === null || this.leader === node;
   }
 
-  handOverTo(node: NodeId): boolean {
+  transferLeadershipTo(node: NodeId): boolean {
     const to = this.#raftLog.voters.find((voter) => voter.node === node);
     if (this.#isClosed || to === undefined || !this.#group.canTransferTo(to)) return false;
-    this.#input(() => this.#group.transferTo(to, this.#options.clock.monotonicMs()));
+    this.#apply(() => this.#group.transferTo(to, this.#options.clock.monotonicMs()));
     return true;
   }
 
   logAdvanced(): void {
-    // The followers get what is appended in one turn of the event loop in one message.
-    if (this.#isFeedDue) return;
-    this.#isFeedDue = true;
+    // Batch all appends of one event-loop tick into one message per follower.
+    if (this.#isReplicationScheduled) return;
+    this.#isReplicationScheduled = true;
     void Promise.resolve().then(() => {
-      this.#isFeedDue = false;
-      this.#input(() => this.#group.logProgressed());
+      this.#isReplicationScheduled = false;
+      this.#apply(() => this.#group.logProgressed());
     });
   }
 
-  /** Others may have it already: it stays in memory, and `tick` tries again. */
+  /** Followers may already have the records, so they stay in memory and `tick` retries the write. */
   onWriteRejected(): void {
-    this.#restsUntilMs = 0;
+    this.#idleUntilMs = 0;
   }
 
   /**
    * A violated invariant takes the replica offline before its messages are sent. It is not rebuilt automatically: its
    * log may be the correct one. After a restart it is suspect.
    */
-  #input(give: () => void): void {
+  #apply(action: () => void): void {
     if (this.#isClosed) return;
     try {
-      give();
-      if (!this.#isClosed) this.#drive();
+      action();
+      if (!this.#isClosed) this.#processOutput();
     } catch (thrown) {
       if (!(thrown instanceof AssertionError)) throw thrown;
       this.#storeLater({ integrity: this.#stored.integrity ?? "suspect" });
@@ -545,9 +564,9 @@ class GroupMember implements CommitPolicy {
     }
   }
 
-  // -- What comes out -----------------------------------------------------------------------------------------------
+  // -- Output -------------------------------------------------------------------------------------------------------
 
-  #drive(): void {
+  #processOutput(): void {
     const { vote, messages } = this.#group.takeOutput();
     const send = (): void => {
       for (const { to, message } of messages) this.#send(to, message);
@@ -557,19 +576,19 @@ class GroupMember implements CommitPolicy {
       this.#waiting ??= [];
       void this.#storeVote(vote, send);
     }
-    this.#tellRole();
+    this.#notifyRoleChange();
     this.#storeVoters();
     if (this.#group.role === "leader") this.#storePendingVoters();
     this.#storeIntegrity();
     this.#trims.settle();
     this.#confirmations.settle();
-    if (this.#waiting === null) this.#feed();
-    const isCalm = this.leader !== null && this.#heldUpBy === null && this.#trims.isEmpty &&
+    if (this.#waiting === null) this.#replicate();
+    const isIdle = this.leader !== null && this.#blockedFollower === null && this.#trims.isEmpty &&
       this.#log.durableOffset === this.#log.endOffset && !this.#raftLog.isFull;
-    this.#restsUntilMs = isCalm ? this.#group.dueMs : 0;
+    this.#idleUntilMs = isIdle ? this.#group.dueMs : 0;
   }
 
-  /** Stores the committed voters outside the log, for a start that finds the log corrupt. */
+  /** Stores the committed voter set outside the log, in case a later startup finds the log corrupt. */
   #storeVoters(): void {
     const { votersOffset, committedOffset, durableOffset, voters } = this.#raftLog;
     if (votersOffset === this.#storedVotersOffset || votersOffset > Math.min(committedOffset, durableOffset)) return;
@@ -636,7 +655,10 @@ class GroupMember implements CommitPolicy {
     });
   }
 
-  /** A vote that cannot be stored is not given. There may be room later; until then this replica says nothing. */
+  /**
+   * Persists the vote, then sends the messages. A failed write, for example on a full disk, is retried; the replica
+   * sends nothing until it succeeds.
+   */
   async #storeVote(vote: StoredVote, send: () => void): Promise<void> {
     const { votes, clock } = this.#options;
     while (true) {
@@ -658,48 +680,48 @@ class GroupMember implements CommitPolicy {
     send();
     const waiting = this.#waiting ?? [];
     this.#waiting = null;
-    this.#input(() => this.#group.voteStored(this.#options.clock.monotonicMs()));
-    for (const give of waiting) this.#accept(give);
+    this.#apply(() => this.#group.voteStored(this.#options.clock.monotonicMs()));
+    for (const action of waiting) this.#applyOrQueue(action);
   }
 
   #endLeadership(): void {
     if (!this.#wasLeading) return;
     this.#wasLeading = false;
-    const detail = `${this.#name} has another leader now; what was sent last may be stored or not`;
+    const detail = `This node lost leadership of ${this.#name}; pending writes may or may not have been committed`;
     const error = new SentinelError("not_leader", detail, { facts: { outcome: "unknown" } });
     this.onLeadershipLost?.(error);
-    this.#endWaits(error);
+    this.#failWaiters(error);
   }
 
-  #tellRole(): void {
+  #notifyRoleChange(): void {
     if (this.#group.role === "leader" && !this.#isOffline) this.#wasLeading = true;
     else this.#endLeadership();
     const { epoch, leader, isLeader } = this;
-    const told = this.#told;
-    if (told.epoch === epoch && told.leader === leader && told.isLeader === isLeader) return;
-    this.#told = { epoch, leader, isLeader };
+    const reported = this.#reportedRole;
+    if (reported.epoch === epoch && reported.leader === leader && reported.isLeader === isLeader) return;
+    this.#reportedRole = { epoch, leader, isLeader };
     this.onRole?.();
   }
 
-  /** Sends each follower what it needs next, as far as its connection has room. */
-  #feed(): void {
-    this.#heldUpBy = null;
+  /** Sends each follower its next batches, as far as its connection has capacity. */
+  #replicate(): void {
+    this.#blockedFollower = null;
     if (this.#group.role !== "leader") return;
-    for (const { replica } of this.#group.followers) this.#feedOne(replica);
+    for (const { replica } of this.#group.followers) this.#replicateTo(replica);
   }
 
-  /** The first offset that a follower who can be reached has not been sent; Infinity without one. */
+  /** The lowest `nextOffset` among reachable followers, or Infinity if there is none. */
   get #unsentOffset(): Offset {
-    const reached = this.#group.followers.filter(({ replica }) => this.#options.peers.hasCapacity(replica.node));
-    return Math.min(...reached.map(({ nextOffset }) => nextOffset));
+    const reachable = this.#group.followers.filter(({ replica }) => this.#options.peers.hasCapacity(replica.node));
+    return Math.min(...reachable.map(({ nextOffset }) => nextOffset));
   }
 
-  #feedOne(follower: ReplicaId): void {
+  #replicateTo(follower: ReplicaId): void {
     const { peers } = this.#options;
     while (!this.#reading.has(follower.node)) {
       const range = this.#group.nextAppend(follower);
       if (range === null) return;
-      if (!peers.hasCapacity(follower.node)) return void (this.#heldUpBy = follower.node);
+      if (!peers.hasCapacity(follower.node)) return void (this.#blockedFollower = follower.node);
       const from = Math.max(range.from, this.#log.startOffset);
       const read = this.#log.read(from, { maxBytes: range.maxBytes, upTo: range.upTo });
       if (!Array.isArray(read)) return void this.#sendLater(range, read);
@@ -707,7 +729,7 @@ class GroupMember implements CommitPolicy {
     }
   }
 
-  /** What was read from the disk, and then what comes behind it. */
+  /** Sends the batches when the disk read completes, then continues replicating. */
   async #sendLater(range: AppendRange, read: Promise<RecordBatch[]>): Promise<void> {
     const { to } = range;
     this.#reading.add(to.node);
@@ -715,11 +737,11 @@ class GroupMember implements CommitPolicy {
     try {
       batches = await read;
     } catch {
-      // A log that cannot be read tells that by itself.
+      // The log reports its own read errors.
     }
     this.#reading.delete(to.node);
     // After a failed read, the next heartbeat retries.
-    if (batches !== null) this.#input(() => void this.#sendBatches(range, batches));
+    if (batches !== null) this.#apply(() => void this.#sendBatches(range, batches));
   }
 
   #sendBatches(range: AppendRange, batches: readonly RecordBatch[]): boolean {
@@ -733,7 +755,7 @@ class GroupMember implements CommitPolicy {
     this.#options.outbox.send(to.node, { group: this.#id, fromIncarnation, toIncarnation, message });
   }
 
-  #endWaits(error: SentinelError): void {
+  #failWaiters(error: SentinelError): void {
     this.#raftLog.wantedStart = 0;
     this.#trims.fail(error);
     this.#confirmations.fail(error);
@@ -743,47 +765,47 @@ class GroupMember implements CommitPolicy {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.storeCommittedOffset();
-    this.#endWaits(new SentinelError("not_leader", `${this.#name} is closed here`));
+    this.#failWaiters(new SentinelError("not_leader", `The replica of ${this.#name} on this node is closed`));
     this.#onClose();
   }
 }
 
-/** A group that has no leader by then has no majority. */
-function electedUntilMs(clock: Clock): number {
+/** The election deadline. A group without a leader by then is assumed to have no quorum. */
+function electionDeadlineMs(clock: Clock): number {
   return clock.monotonicMs() + 2 * LIMITS.raftElectionMs;
 }
 
-interface Wait {
+interface QuorumWaiter {
   readonly isConfirmed: () => boolean;
   readonly resolve: () => void;
   readonly reject: (error: SentinelError) => void;
 }
 
-/** Who waits at a leader for a majority's word: that it still leads, or that a trim is durable. */
+/** Operations on a leader that wait for a quorum to confirm its leadership or a trim. */
 class QuorumWaiters {
-  readonly #waits: Wait[] = [];
+  readonly #waiters: QuorumWaiter[] = [];
 
   get isEmpty(): boolean {
-    return this.#waits.length === 0;
+    return this.#waiters.length === 0;
   }
 
-  /** Resolves at the first `settle` that finds it answered, and all that came before it. */
+  /** Resolves at the first `settle` call at which this waiter and all earlier ones are confirmed. */
   until(isConfirmed: () => boolean): Promise<void> {
-    return new Promise((resolve, reject) => this.#waits.push({ isConfirmed, resolve, reject }));
+    return new Promise((resolve, reject) => this.#waiters.push({ isConfirmed, resolve, reject }));
   }
 
   settle(): void {
-    while (this.#waits[0]?.isConfirmed()) this.#waits.shift()!.resolve();
+    while (this.#waiters[0]?.isConfirmed()) this.#waiters.shift()!.resolve();
   }
 
   fail(error: SentinelError): void {
-    for (const { reject } of this.#waits.splice(0)) reject(error);
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 }
 
 /**
- * What the groups of this node tell other nodes. The messages of one turn of the event loop leave in one frame for each
- * node: a thousand groups that have nothing to do cost a few frames a second.
+ * Outgoing messages of all groups on this node. The messages of one event-loop tick are sent in one frame per peer, so
+ * a thousand idle groups cost only a few frames per second.
  */
 export class RaftOutbox {
   readonly #peers: Pick<Peers, "send">;
@@ -794,15 +816,15 @@ export class RaftOutbox {
     this.#peers = peers;
   }
 
-  /** Batches come with the holds of the read that gave them; these are released when the frame has left. */
+  /** Takes over the references that the read holds on the batches, and releases them when the frame has been sent. */
   send(to: NodeId, message: GroupMessage): void {
     let frame = this.#frames.get(to);
     if (frame === undefined) this.#frames.set(to, frame = new RaftFrameWriter());
     frame.add(message);
     const batches = batchesOf(message.message);
-    // A sender of records asks after each message whether there is room for more.
+    // Flush records immediately, because the sender checks the connection's capacity after each message.
     if (batches.length > 0) {
-      return this.#flush(to, frame, () => batches.forEach(({ refCount: lease }) => lease?.release()));
+      return this.#flush(to, frame, () => batches.forEach(({ refCount }) => refCount?.release()));
     }
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);

@@ -1,10 +1,13 @@
 /**
- * Raft's messages as bytes between nodes. A frame has messages of any groups, one behind the other.
+ * The wire format of Raft messages. A frame is a sequence of messages, which may belong to different groups.
  *
- * Layout of a message (big-endian): how many bytes follow, u32; kind u8; the group's name, u8 and so many bytes of UTF-8;
- * the incarnations of sender and receiver, f64 each; the kind's numbers, f64 each, booleans as 0 and 1 and what may be null
- * as −1. A double holds every offset there can be. Then come, of AppendEntries, record batches as they lie in the log; of
- * InstallSnapshot, the snapshot.
+ * Message layout (big-endian):
+ * - u32: the number of bytes that follow
+ * - u8: the kind
+ * - u8 length and UTF-8 bytes: the group id
+ * - f64 each: the sender's and the receiver's incarnation
+ * - f64 each: the kind's fields, with booleans as 0 or 1 and null as −1. A double can hold every valid offset.
+ * - the body: record batches in log format for AppendEntries, the snapshot for InstallSnapshot
  */
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8, writeUtf8 } from "../bytes/utf8.ts";
@@ -13,14 +16,14 @@ import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot, NEW_LOG } from 
 import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../records/record_batch.ts";
 
 export interface GroupMessage {
-  /** Which partition's group it is for: its topic's id and its number. */
+  /** The Raft group, as `<topic id>-<partition>`. */
   readonly group: string;
   readonly fromIncarnation: number;
   readonly toIncarnation: number;
   readonly message: RaftMessage;
 }
 
-/** In the order of their numbers on the wire. A node skips the kinds that its version does not know. */
+/** The index is the kind's code on the wire. A node skips the kinds that its version does not know. */
 const KINDS = [
   "AppendEntries",
   "AppendReply",
@@ -34,7 +37,7 @@ const KINDS = [
   "RepairReply",
 ] as const satisfies readonly RaftMessage["kind"][];
 
-/** Messages are written into pieces of so many bytes, which frames share. */
+/** Messages are written into chunks of this size. Several frames can share a chunk. */
 const CHUNK_BYTES = 8 * 1024;
 const NO_BODY = new Uint8Array(0);
 
@@ -43,7 +46,7 @@ export class RaftFrameWriter {
   #slices: Uint8Array[] = [];
   #chunk = new Uint8Array(0);
   #view = new DataView(this.#chunk.buffer);
-  /** Of the chunk: what is in no slice yet begins and ends here. */
+  /** The range of the chunk that is written but not yet part of a slice. */
   #start = 0;
   #end = 0;
 
@@ -66,13 +69,13 @@ export class RaftFrameWriter {
     view.setUint32(start, body.reduce((bytes, slice) => bytes + slice.length, at - start - 4));
     this.#end = at;
     if (body.length === 0) return;
-    this.#cut();
+    this.#finishSlice();
     this.#slices.push(...body);
   }
 
-  /** The frame as slices, of which the batches are not copied. The next message begins another frame. */
+  /** Returns the frame as slices, without copying the batches. The next message starts a new frame. */
   take(): readonly Uint8Array[] {
-    this.#cut();
+    this.#finishSlice();
     const slices = this.#slices;
     this.#slices = [];
     return slices;
@@ -80,13 +83,13 @@ export class RaftFrameWriter {
 
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#chunk.length) return;
-    this.#cut();
+    this.#finishSlice();
     this.#chunk = new Uint8Array(CHUNK_BYTES);
     this.#view = new DataView(this.#chunk.buffer);
     this.#start = this.#end = 0;
   }
 
-  #cut(): void {
+  #finishSlice(): void {
     if (this.#end > this.#start) this.#slices.push(this.#chunk.subarray(this.#start, this.#end));
     this.#start = this.#end;
   }
@@ -103,8 +106,8 @@ export function batchesOf(message: RaftMessage): readonly RecordBatch[] {
 }
 
 /**
- * The messages of a frame. Invalid messages are skipped, and so is everything behind an impossible length. Batches are
- * views of `frame`, and their checksums are right.
+ * Decodes a frame. Invalid messages are skipped, and an invalid length ends decoding. The returned batches are views of
+ * `frame` with verified checksums.
  */
 export function decodeRaftFrame(frame: Uint8Array): GroupMessage[] {
   const messages: GroupMessage[] = [];
@@ -118,7 +121,7 @@ export function decodeRaftFrame(frame: Uint8Array): GroupMessage[] {
   return messages;
 }
 
-/** Null: the bytes from `start` to `end` are no such message. */
+/** Returns null if the bytes from `start` to `end` are not a valid message. */
 function decodeMessage(frame: Uint8Array, view: DataView, start: number, end: number): GroupMessage | null {
   const nameEnd = start + 2 + (frame[start + 1] ?? 0);
   const kind = KINDS[frame[start] ?? KINDS.length];
@@ -135,11 +138,11 @@ function decodeMessage(frame: Uint8Array, view: DataView, start: number, end: nu
   };
   const [fromIncarnation, toIncarnation] = [next(), next()];
   const message = readMessage(kind, next);
-  const whole = isComplete ? withBody(message, at === end ? NO_BODY : frame.subarray(at, end)) : null;
-  return whole === null ? null : { group, fromIncarnation, toIncarnation, message: whole };
+  const decoded = isComplete ? withBody(message, at === end ? NO_BODY : frame.subarray(at, end)) : null;
+  return decoded === null ? null : { group, fromIncarnation, toIncarnation, message: decoded };
 }
 
-/** The message with what stands behind its numbers, or null. */
+/** Attaches the decoded body to the message. Returns null if the body is invalid. */
 function withBody(message: RaftMessage, body: Uint8Array): RaftMessage | null {
   if (message.kind === "AppendEntries" && body.length > 0) {
     const batches = readBatches(body, message.prevOffset);
@@ -186,7 +189,7 @@ function numbersOf(message: RaftMessage): number[] {
   }
 }
 
-/** The counterpart of `numbersOf`: members are read in the order in which they are written. */
+/** The inverse of `numbersOf`: fields must be read in the order in which they are written. */
 function readMessage(kind: RaftMessage["kind"], next: () => number): RaftMessage {
   switch (kind) {
     case "AppendEntries": {
@@ -225,12 +228,12 @@ function readMessage(kind: RaftMessage["kind"], next: () => number): RaftMessage
 
 function readBatches(bytes: Uint8Array, prevOffset: number): AppendEntries["batches"] | null {
   const batches: RecordBatch[] = [];
-  let due = prevOffset;
+  let nextOffset = prevOffset;
   for (let at = 0; at < bytes.length;) {
     const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    if (isBatchParseError(batch) || batch.baseOffset !== due) return null;
+    if (isBatchParseError(batch) || batch.baseOffset !== nextOffset) return null;
     batches.push(batch);
-    due = batch.endOffset;
+    nextOffset = batch.endOffset;
     at += batch.sizeBytes;
   }
   return batches;

@@ -1,35 +1,40 @@
-/** What a replica asks of the part of its log that lies in a bucket. `bucket/partition_past.ts` does it. */
+/**
+ * A replica's interface to the part of its log in tiered storage. Implemented by `tiered_storage/remote_partition.ts`.
+ */
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { SegmentStorage } from "../storage/segments/segment_storage.ts";
 import type { LocalReplica } from "./local_replica.ts";
 
-/** Only a leader knows its past. What needs the bucket fails with `storage_error` when it does not answer. */
+/**
+ * Only the leader loads the remote log. Operations that need the object store fail with `storage_error` if it is
+ * unavailable.
+ */
 export interface RemoteLog {
-  /** Where the whole log begins; 0 while that is not known. */
+  /** The start offset of the entire log, or 0 while it is unknown. */
   readonly startOffset: Offset;
-  /** The disks need nothing below it; 0 while that is not known. */
+  /** Records below this offset need not be kept on local disks. 0 while it is unknown. */
   readonly endOffset: Offset;
-  /** Where the part on the disk begins. */
+  /** The start offset of the local log. */
   readonly localStartOffset: Offset;
-  /** Resolves when `startOffset` is known; null: it is. */
+  /** Resolves when `startOffset` is known. Returns null if it already is. */
   whenKnown(): Promise<void> | null;
-  /** These are `Replica`'s, for what is in the bucket. */
+  /** The next three methods work like those of `Replica`, for offsets in the remote log. */
   read(from: Offset, maxBytes: number): Promise<RecordBatch[]>;
   epochAt(offset: Offset): Epoch;
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null;
-  /** The newest time in the segment that has `offset`, without a request; null: not known. */
+  /** The maximum timestamp of the segment that contains `offset`, or null if unknown. Makes no object store request. */
   timestampNear(offset: Offset): TimestampMs | null;
-  /** These two are about the whole log. */
+  /** The next two methods cover the entire log, remote and local. */
   batchForTimestamp(timestamp: TimestampMs, from: Offset): Promise<RecordBatch | null>;
   trimBefore(offset: Offset): Promise<void>;
-  /** Has retention applied soon. Nobody waits for the bucket. */
-  requestRetention(): void;
+  /** Schedules a retention pass over the remote log. Returns immediately, without waiting for the object store. */
+  scheduleRetention(): void;
   close(): void;
 }
 
-/** A partition's part on this node. */
+/** The part of a tiered partition that is stored on this node. */
 export interface LocalLog {
   readonly topicId: string;
   readonly replica: LocalReplica;

@@ -1,4 +1,4 @@
-/** One partition as the broker sees it, whether it stands on one node or on several. */
+/** The broker's interface to one partition, whether or not it is replicated. */
 import {
   type Epoch,
   type NodeId,
@@ -21,36 +21,38 @@ import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts
 export interface ReplicaSettings {
   readonly durability: Durability;
   readonly log: LogSettings;
-  /** Set when the log's past is in a bucket: the retention of all of it. That of `log` is about the disk then. */
+  /**
+   * Set for tiered topics: the retention of the entire log. The retention in `log` then applies to the local disk only.
+   */
   readonly bucket?: RetentionSettings;
 }
 
-/** An append that has its offsets. */
+/** An append that has been assigned offsets. */
 export interface ReplicaAppend {
   readonly first: Offset;
-  /** Resolves when the wished copies have it; fails when it was taken back. */
+  /** Resolves when the records are committed. Fails if they are rolled back. */
   readonly acknowledged: Promise<void>;
-  /** Set when nothing was appended, since the producer's batch is in the log already: `first` is where. */
+  /** Set if the batch was a duplicate and nothing was appended. `first` is then the offset of the original. */
   readonly original?: ProducerBatch;
 }
 
 export interface AppendOptions {
-  /** The epoch that the caller believes in: in any other one the append fails with `not_leader`. Absent: any. */
+  /** If set, the append fails with `not_leader` unless this is the current leader epoch. */
   readonly epoch?: Epoch;
 }
 
-/** Compaction of a partition, up to what is committed. See `LogCompaction`. */
+/** Compacts the committed part of a partition. See `LogCompaction`. */
 export interface ReplicaCompaction {
   need(nowMs: TimestampMs): Promise<CompactionNeed | null>;
   compact(nowMs: TimestampMs, tools: CompactionTools): Promise<CompactionResult>;
 }
 
-/** Another replica, as its leader sees it. */
+/** The leader's view of a follower. */
 export interface FollowerState {
   readonly node: NodeId;
-  /** Committed offsets that it is not known to have on its disk. */
+  /** The number of committed offsets that the follower has not acknowledged as durable. */
   readonly lag: number;
-  /** False: it lacks some, and has not caught up for `LIMITS.replicaLagMsMax`. */
+  /** False if the follower lags and has not caught up within `LIMITS.replicaLagMsMax`. */
   readonly isInSync: boolean;
 }
 
@@ -69,76 +71,95 @@ export interface Replica {
   /** `endOffset` without trailing Raft control batches. */
   readonly visibleEndOffset: Offset;
   readonly epoch: Epoch;
-  /** The node that leads the partition, as far as this node knows; null: none is known. */
+  /** The partition's leader as known to this node, or null if unknown. */
   readonly leader: NodeId | null;
-  /** Whether this replica leads, and knows everything that is committed: it takes records and may be read. */
+  /**
+   * Whether this replica is the leader and its high watermark is up to date, so that it can serve produce and fetch
+   * requests.
+   */
   readonly isLeader: boolean;
-  /** Left out or empty unless it leads others. */
+  /** Absent or empty unless this replica is the leader of a replicated partition. */
   readonly followers?: readonly FollowerState[];
   readonly sizeBytes: number;
-  /** Why it takes no writes, or null. */
+  /** The error for which the replica rejects writes, or null. */
   readonly failure: SentinelError | null;
 
   /**
-   * Resolves when the queue has room for more; fails with `overloaded` when too many wait already. Null: there is room
-   * now. Waiting callers go first, so a producer's requests keep their order.
+   * Resolves when the write queue has capacity, or returns null if it has capacity now. Fails with `overloaded` if too
+   * many callers are waiting. Callers are served in FIFO order, which preserves the order of a producer's requests.
    */
-  waitForRoom(): Promise<void> | null;
+  waitForCapacity(): Promise<void> | null;
   /**
-   * Appends the batches as one contiguous run. Throws what the log throws; nothing is appended then. A batch with a
-   * producer id comes alone, and its sequence is checked first: a retry of one that was appended is
-   * not appended again, and is acknowledged when that one is; any other than the next is refused with
-   * `out_of_order_sequence` or `invalid_producer_epoch`, and a new producer with `overloaded` when there are too many.
+   * Appends the batches at contiguous offsets. If the log throws, nothing is appended.
+   *
+   * A batch with a producer id must be appended by itself, and its sequence is validated first. A duplicate is not
+   * appended again and is acknowledged together with the original. Any other unexpected batch is rejected with
+   * `out_of_order_sequence` or `invalid_producer_epoch`. A new producer is rejected with `overloaded` if the producer
+   * limit is reached.
    */
   append(batches: readonly RecordBatch[], options?: AppendOptions): ReplicaAppend;
-  /** Whole committed batches from `from` on; see `PartitionLog.read`. Reads for clients use `readVisible`. */
+  /**
+   * Reads complete committed batches starting at `from`; see `PartitionLog.read`. Reads for clients use `readVisible`.
+   */
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]>;
-  /** The most that a read from `from` gives now. Infinity: more than `bytesMax`, or only the disk knows. */
+  /**
+   * An upper bound on the bytes that a read from `from` returns now. Infinity if that exceeds `bytesMax` or is unknown
+   * without a disk read.
+   */
   tailBytes?(from: Offset, bytesMax: number): number;
   /**
-   * Where the largest epoch up to `epoch` ends: the start of the next larger one, or the log's end. For one below all
-   * that the log has, that epoch and the log's start. Null above them all.
+   * Returns the largest epoch that is at most `epoch`, and its end offset: the start of the next epoch, or the log end
+   * offset. For an epoch older than any in the log, returns that epoch and the log start offset. Returns null for a
+   * future epoch.
    */
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null;
   /** The epoch of the batch that holds `offset`; −1 when it is not known. */
   epochAt(offset: Offset): Epoch;
   /** First committed batch that ends above `from` (default: `startOffset`) and reaches `timestamp`, or null. */
   batchForTimestamp(timestamp: TimestampMs, from?: Offset): Promise<RecordBatch | null>;
-  /** A producer's state in this partition, counting all that is appended; null when it is not known. */
+  /** A producer's state in this partition, including uncommitted appends. Null if the producer is unknown. */
   producer(producerId: ProducerId): ProducerState | null;
   /** All producers that wrote here within `producerIdExpirationMs`. */
   producers(): readonly ProducerState[];
   trimBefore(offset: Offset): Promise<void>;
   applyRetention(nowMs: TimestampMs): Promise<number>;
-  /** Left out or null where nothing can be compacted. */
+  /** Absent or null if the replica cannot be compacted. */
   readonly compaction?: ReplicaCompaction | null;
-  /** Left out or null where the partition has no files of its own. */
+  /** Absent or null if the partition has no files of its own. */
   readonly scrubbing?: Scrubbing | null;
-  /** Left out or null where nothing is in a bucket. */
-  readonly past?: RemoteLog | null;
+  /** Absent or null if the partition does not use tiered storage. */
+  readonly remote?: RemoteLog | null;
   configure(settings: ReplicaSettings): void;
   /**
-   * Resolves when a majority has said that this replica still leads: then it knows all that was committed before the call
-   * (Raft's read index). Fails with `not_leader`. Left out or null: there is no other replica.
+   * Resolves when a majority has confirmed that this replica is still the leader, so it has everything that was
+   * committed before the call (Raft's ReadIndex). Fails with `not_leader`. Absent or null if there is no other replica.
    */
   confirmLeadership?(): Promise<void> | null;
-  /** Lets another node lead, within a moment. False: it could not now, or this replica does not lead. */
-  handOverTo(node: NodeId): boolean;
-  /** The voters of the partition. Left out or null: there is no other replica, or none here that would know. */
+  /**
+   * Starts a leadership transfer to `node`. Returns false if this replica is not the leader or `node` cannot take over
+   * now.
+   */
+  transferLeadershipTo(node: NodeId): boolean;
+  /** The partition's voters. Absent or null if the partition is not replicated or has no replica on this node. */
   readonly members?: PartitionMembers | null;
   /**
-   * The nodes that should have the partition's replicas, the preferred leader first. The leader goes there step by step:
-   * a new replica gets the log first, and votes when it has caught up; then an old one goes. So every replica is told.
-   * `observers` get the log too, and no vote.
+   * Sets the assigned nodes, preferred leader first. The leader converges one step at a time: a new replica starts as a
+   * learner and becomes a voter once it has caught up, then an old voter is removed. Leadership can change meanwhile,
+   * so call this on every replica. `observers` receive the log but never vote.
    */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
-  /** Counts what leaders have sent it. While it stands still, no leader counts on this replica anew. */
+  /**
+   * The number of messages received from leaders. While it stays constant, no leader has started to rely on this
+   * replica again.
+   */
   readonly leaderMessages?: number;
-  /** Why it helps no majority now although its log is well. Left out or null: it does. */
+  /** Why the replica cannot contribute to a quorum although its log is intact. Absent or null if it can. */
   readonly handicap?: "disk_full" | "no_voter" | null;
-  /** It may lack records that it acknowledged, and its vote does not count until a leader has repaired it. */
+  /**
+   * Whether the replica may lack records that it acknowledged. Its vote does not count until a leader has repaired it.
+   */
   readonly isSuspect?: boolean;
-  /** Its log has turned out to be corrupt, and will be rebuilt when a leader makes contact. */
+  /** Whether the log is corrupt. It is rebuilt when a leader makes contact. */
   readonly isCorrupt?: boolean;
   /**
    * Reports corruption in the log's files. If the partition has other replicas, this one goes offline and is rebuilt
@@ -146,7 +167,7 @@ export interface Replica {
    */
   onCorruption?(error: SentinelError): void;
 
-  /** Called each time the high watermark rises, or when reading will fail from now on. Must not throw. */
+  /** Called whenever the high watermark advances, and when the replica fails or closes. Must not throw. */
   readonly onAdvance: Set<() => void>;
   /** Called when `leader`, `isLeader` or `epoch` has changed. Must not throw. */
   readonly onRole: Set<() => void>;
@@ -154,26 +175,26 @@ export interface Replica {
   close(reason: SentinelError): Promise<void>;
 }
 
-/** The refusal of a replica that does not lead its partition. */
+/** The error for a request that reached a replica other than the leader. */
 export function notLeader({ topic, partition, leader }: Replica): SentinelError {
   const name = partitionName(topic, partition);
-  if (leader === null) return new SentinelError("not_leader", `${name} has no leader now`);
-  return new SentinelError("not_leader", `Node ${leader} leads ${name}`, { facts: { leader } });
+  if (leader === null) return new SentinelError("not_leader", `${name} currently has no leader`);
+  return new SentinelError("not_leader", `The leader of ${name} is node ${leader}`, { facts: { leader } });
 }
 
-/** The refusal of an offset that the partition does not have, or has no longer. */
+/** The error for an offset that is outside the partition's log. */
 export function outOfRange(replica: Replica, offset: Offset): SentinelError {
   const { topic, partition, startOffset, visibleHighWatermark: highWatermark } = replica;
-  const detail = `Offset ${offset} is outside ${
-    partitionName(topic, partition)
-  }, which holds ${startOffset} to ${highWatermark}`;
+  const detail = `Offset ${offset} is out of range for ${partitionName(topic, partition)}: ` +
+    `the log start offset is ${startOffset} and the high watermark is ${highWatermark}`;
   return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: highWatermark } });
 }
 
 /**
- * A refusal that rests on what the log lacks, or `not_leader`. A leader that was replaced and does not know yet lacks the
- * newest records: by its word a consumer would give up its position, and a producer its batch.
+ * Returns `rejection` once leadership is confirmed, and `not_leader` otherwise. Use it for errors that are based on
+ * records missing from the log. A stale leader lacks the newest records, and its error would make a consumer reset its
+ * offset or a producer drop its batch.
  */
-export async function confirmedRefusal(replica: Replica | undefined, refusal: SentinelError): Promise<SentinelError> {
-  return await replica?.confirmLeadership?.()?.then(() => refusal, asSentinelError) ?? refusal;
+export async function confirmRejection(replica: Replica | undefined, rejection: SentinelError): Promise<SentinelError> {
+  return await replica?.confirmLeadership?.()?.then(() => rejection, asSentinelError) ?? rejection;
 }

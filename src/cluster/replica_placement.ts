@@ -1,16 +1,16 @@
-/** Where the replicas of partitions go. Pure. */
+/** Assigns partition replicas to nodes. All functions are pure. */
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 
 export interface PlaceableNode {
   readonly id: NodeId;
   readonly isUp: boolean;
-  /** Replicas that it has now, and how many of them it should lead. */
+  /** The number of replicas on the node. `preferred` counts those for which it is the preferred leader. */
   readonly replicas: number;
   readonly preferred: number;
 }
 
-/** What each node has, by the nodes of all partitions that there are. */
+/** Computes each node's load from the assignments of all partitions. */
 export function loadsOf(
   nodes: readonly NodeId[],
   isUp: (node: NodeId) => boolean,
@@ -29,27 +29,28 @@ export function loadsOf(
 }
 
 /**
- * The nodes of each partition, the preferred leader first. A partition goes to the nodes that have least, those that are up
- * first, and is led by the one among them that leads least.
+ * Returns each partition's nodes, preferred leader first. A partition is assigned to the nodes with the fewest
+ * replicas, preferring nodes that are up. Among them, the node with the fewest preferred leaderships becomes the
+ * preferred leader.
  */
 export function placeReplicas(partitions: number, replicas: number, nodes: readonly PlaceableNode[]): NodeId[][] {
-  assert(replicas >= 1 && replicas <= nodes.length, () => `${replicas} replicas on ${nodes.length} nodes`);
+  assert(replicas >= 1 && replicas <= nodes.length, () => `Cannot place ${replicas} replicas on ${nodes.length} nodes`);
   const loads = nodes.map((node) => ({ ...node }));
   return Array.from({ length: partitions }, () => {
     loads.sort(byLoad);
-    return take(loads.slice(0, replicas));
+    return assign(loads.slice(0, replicas));
   });
 }
 
-/** A partition's nodes, the preferred leader first, and how many it should have. */
+/** A partition's current nodes, preferred leader first, and its target replication factor. */
 export interface WantedReplicas {
   readonly nodes: readonly NodeId[];
   readonly replicas: number;
 }
 
 /**
- * The nodes of partitions that need other replicas. Each keeps what it has on `nodes`, gets the rest where there is least,
- * and is led by the one that leads least.
+ * Reassigns partitions that need different replicas. Each partition keeps its replicas on `nodes` and gets the rest on
+ * the least loaded nodes. The node with the fewest preferred leaderships becomes the preferred leader.
  */
 export function refillReplicas(partitions: readonly WantedReplicas[], nodes: readonly PlaceableNode[]): NodeId[][] {
   const loads = nodes.map((node) => ({ ...node }));
@@ -60,13 +61,13 @@ export function refillReplicas(partitions: readonly WantedReplicas[], nodes: rea
     }
     const has = ({ id }: PlaceableNode): number => Number(before.includes(id));
     loads.sort((one, other) => has(other) - has(one) || byLoad(one, other));
-    return take(loads.slice(0, replicas));
+    return assign(loads.slice(0, replicas));
   });
 }
 
 /**
- * The same partitions, spread evenly over `nodes`, whose loads count them already. A replica, or the first place, goes only
- * to a node that has at least two fewer. What is on other nodes stays.
+ * Spreads the partitions evenly over `nodes`, whose loads already include them. A replica or a preferred leadership
+ * moves only to a node that has at least two fewer. Replicas on other nodes are not moved.
  */
 export function balanceReplicas(
   partitions: readonly (readonly NodeId[])[],
@@ -74,8 +75,8 @@ export function balanceReplicas(
 ): NodeId[][] {
   const loads = nodes.map((node) => ({ ...node }));
   const placed = partitions.map((partition) => [...partition]);
-  for (const improve of [moveReplica, moveLead]) {
-    // Each step makes the sum of the loads' squares smaller, so this ends.
+  for (const improve of [moveReplica, movePreferredLeader]) {
+    // This terminates because each step reduces the sum of the squared loads.
     for (let steps = 1; steps > 0;) steps = placed.filter((partition) => improve(partition, loads)).length;
   }
   return placed;
@@ -94,9 +95,9 @@ function moveReplica(partition: NodeId[], loads: Load[]): boolean {
   return true;
 }
 
-function moveLead(partition: NodeId[], loads: Load[]): boolean {
+function movePreferredLeader(partition: NodeId[], loads: Load[]): boolean {
   const from = loads.find(({ id }) => id === partition[0]);
-  const to = loads.sort(byLeads).find(({ id }) => partition.includes(id));
+  const to = loads.sort(byPreferredLeaders).find(({ id }) => partition.includes(id));
   if (from === undefined || to === undefined || from.preferred - to.preferred < 2) return false;
   shift("preferred", from, to);
   partition[partition.indexOf(to.id)] = from.id;
@@ -104,23 +105,23 @@ function moveLead(partition: NodeId[], loads: Load[]): boolean {
   return true;
 }
 
-function shift(what: "replicas" | "preferred", from: Load, to: Load): void {
-  from[what] -= 1;
-  to[what] += 1;
+function shift(field: "replicas" | "preferred", from: Load, to: Load): void {
+  from[field] -= 1;
+  to[field] += 1;
 }
 
-/** Gives one partition to these nodes. */
-function take(chosen: Load[]): NodeId[] {
-  chosen.sort(byLeads);
+/** Assigns one partition to these nodes and updates their loads. */
+function assign(chosen: Load[]): NodeId[] {
+  chosen.sort(byPreferredLeaders);
   for (const node of chosen) node.replicas += 1;
   chosen[0]!.preferred += 1;
   return chosen.map(({ id }) => id);
 }
 
 function byLoad(one: PlaceableNode, other: PlaceableNode): number {
-  return Number(other.isUp) - Number(one.isUp) || one.replicas - other.replicas || byLeads(one, other);
+  return Number(other.isUp) - Number(one.isUp) || one.replicas - other.replicas || byPreferredLeaders(one, other);
 }
 
-function byLeads(one: PlaceableNode, other: PlaceableNode): number {
+function byPreferredLeaders(one: PlaceableNode, other: PlaceableNode): number {
   return Number(other.isUp) - Number(one.isUp) || one.preferred - other.preferred || one.id - other.id;
 }

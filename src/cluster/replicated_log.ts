@@ -8,21 +8,23 @@ import type { PartitionLog } from "../storage/partition_log.ts";
 import { buildRaftBatch, buildVotersBatch } from "../storage/voters_batch.ts";
 
 /**
- * A partition's log as Raft uses it.
+ * Adapts a `PartitionLog` to the `RaftLog` interface.
  *
- * For Raft the log begins with its first segment, also when a trim has ended inside of it. So a replica's log always ends
- * where a batch does on each of them.
+ * For Raft the log starts at its first segment, even if the log start offset is inside that segment. A replica's log
+ * therefore always ends at an offset that is a batch boundary on every replica.
  */
 export class ReplicatedLog implements RaftLog {
-  /** In force as long as the log says nothing of voters. */
+  /** The voter set in effect while the log contains none. */
   firstVoters: VoterSet;
-  /** What was dropped in an earlier run is not known, so it may be all. */
+  /** This is not persisted, so after a restart any tombstone of a compacted log may have been dropped. */
   tombstonesDroppedTo: Offset;
   readonly #log: PartitionLog;
   readonly #clock: Clock;
-  /** A majority has trimmed up to here, so readers see nothing below it. The files follow. */
+  /**
+   * A majority has trimmed up to this offset, so readers see nothing below it. The files are trimmed asynchronously.
+   */
   readableFrom: Offset = 0;
-  /** As the leader: other replicas should trim up to here first. */
+  /** Leader only: the offset to which followers must trim before the leader does. */
   wantedStart: Offset = 0;
   /** The vote store is known to have at least this `minEndOffset` durably. */
   storedMinEndOffset: Offset = 0;
@@ -63,7 +65,7 @@ export class ReplicatedLog implements RaftLog {
     return this.#log.failure === null ? "good" : "failed";
   }
 
-  /** A log that has failed takes nothing either, until a restart. */
+  /** Also true for a failed log, which accepts no writes until a restart. */
   get isFull(): boolean {
     return this.#log.isFull || this.#log.failure !== null;
   }
@@ -77,8 +79,8 @@ export class ReplicatedLog implements RaftLog {
   }
 
   /**
-   * A voter set that grows one of one or two voters needs care. If corruption removed it from the leader's log, the old
-   * voters could elect a leader without asking the new ones, which may have committed records by then. So the leader
+   * Growing a voter set of one or two voters needs care. If corruption removed the new set from the leader's log, the
+   * old voters could elect a leader without the new ones, which may have committed records by then. So the leader
    * raises its `minEndOffset` to the set before sending it. That is safe although the set is not committed: an election
    * among the old voters needs this replica's vote, so every future leader has the set.
    */
@@ -100,19 +102,19 @@ export class ReplicatedLog implements RaftLog {
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null {
     const { starts } = this.#log.epochs;
     const at = starts.findLastIndex((start) => start.epoch <= epoch);
-    // A log that begins at 0 has nothing before its first epoch.
+    // A log that starts at offset 0 has no records before its first epoch.
     if (at < 0) return this.startOffset === 0 ? { epoch: 0, endOffset: 0 } : null;
     return { epoch: starts[at]!.epoch, endOffset: starts[at + 1]?.startOffset ?? this.endOffset };
   }
 
-  /** Tombstones below `offset` may go now, or did not come. */
-  noteDropped(offset: Offset): void {
+  /** Records that tombstones below `offset` may be removed now, or were removed before they reached this replica. */
+  recordDroppedTombstones(offset: Offset): void {
     this.tombstonesDroppedTo = Math.max(this.tombstonesDroppedTo, offset);
   }
 
   append(batches: readonly LogBatch[]): void {
     for (const { baseOffset, endOffset, recordCount } of batches as readonly RecordBatch[]) {
-      if (recordCount < endOffset - baseOffset) this.noteDropped(endOffset);
+      if (recordCount < endOffset - baseOffset) this.recordDroppedTombstones(endOffset);
     }
     this.#log.appendAsFollower(batches as readonly RecordBatch[]);
     this.#log.requestSync();
@@ -136,24 +138,27 @@ export class ReplicatedLog implements RaftLog {
   }
 
   commitTo(offset: Offset): void {
-    // A log that has failed may have lost records that others have committed.
+    // A failed log may have lost records that other replicas have committed.
     this.#log.commitTo(Math.min(offset, this.endOffset));
   }
 
   trimTo(offset: Offset): void {
     this.readableFrom = Math.max(this.readableFrom, Math.min(offset, this.committedOffset));
-    this.followTrim();
+    this.applyTrim();
   }
 
-  /** Lets the files begin where readers do. To be called again until they do: a disk may have no room to note it. */
-  followTrim(): void {
+  /**
+   * Trims the files up to `readableFrom`. Call it repeatedly, because persisting the new start offset can fail on a
+   * full disk.
+   */
+  applyTrim(): void {
     if (this.#isTrimming || this.readableFrom <= this.trimmedTo) return;
     this.#isTrimming = true;
-    const end = (): void => {
+    const onDone = (): void => {
       this.#isTrimming = false;
     };
-    // A failure is the log's, and told there.
-    this.#log.trimBefore(this.readableFrom).then(end, end);
+    // The log reports its own errors.
+    this.#log.trimBefore(this.readableFrom).then(onDone, onDone);
   }
 
   takeSnapshot(): LogSnapshot {

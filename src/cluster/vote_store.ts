@@ -3,21 +3,24 @@ import type { Random } from "../platform/random.ts";
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 
-/** A replica with which its partition begins. */
+/** The initial state of a replica in a new partition. */
 export function firstReplica(nodes: readonly NodeId[]): StoredReplica {
   return { epoch: 0, votedFor: null, incarnation: 0, voters: nodes.map((node) => ({ node, incarnation: 0 })) };
 }
 
-/** A replica of a partition that others have. Nothing that was said by one before it can count for it. */
+/**
+ * The initial state of a replica added to an existing partition. Its random incarnation ensures that votes and
+ * acknowledgements of an earlier replica on this node are not attributed to it.
+ */
 export function newReplica(random: Pick<Random, "uint32">): StoredReplica {
   const incarnation = 1 + random.uint32() * 2 ** 20 + (random.uint32() >>> 12);
   return { epoch: 0, votedFor: null, incarnation, voters: [] };
 }
 
-/** Replicas by the names of their groups. */
+/** Persistent replica state, keyed by group id. */
 export interface VoteStore {
   get(group: string): StoredReplica | null;
-  /** Durable when it resolves. */
+  /** Resolves when the write is durable. */
   put(group: string, replica: StoredReplica): Promise<void>;
 }
 

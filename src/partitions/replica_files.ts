@@ -1,18 +1,19 @@
 /**
- * A replica on the disk: its files, and its row in `node-state`. Their order is what a start goes by:
+ * Manages a replica's files and its row in `node-state`. Startup recovery relies on the order of these operations:
  *
- * - The files come before the row. In a cluster, files without a row have never answered a leader or a candidate. A row
- *   without files is a loss.
- * - The row goes after the files. Files that have a row and no topic are those of a deleted topic.
- * - A replica is marked corrupt before it is rebuilt: an empty log must never be taken for an intact one.
+ * - The files are created before the row. In a cluster, a replica with files but no row has never replied to a leader
+ *   or a candidate. A row without files indicates data loss.
+ * - The row is removed after the files. Files with a row but no topic belong to a deleted topic.
+ * - A replica is marked corrupt before it is rebuilt, so that an empty log is never mistaken for an intact one.
  *
- * All topics share a few places at the disk, and take turns there. A stop waits only for the replicas that have one.
+ * All topics share a small number of slots for disk operations. Shutdown waits only for the operations that hold a
+ * slot.
  */
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { firstReplica, newReplica } from "../cluster/vote_store.ts";
-import type { Standing } from "../cluster/lsm_partitions.ts";
+import type { PartitionStatus } from "../cluster/lsm_partitions.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import { OfflineReplica } from "../cluster/offline_replica.ts";
 import {
@@ -34,15 +35,15 @@ export interface ReplicaFilesOptions {
   readonly table: TopicTable;
   readonly metadata: MetadataLog;
   readonly random: Random;
-  /** Null: the broker is alone, and has everything. */
+  /** Null on a standalone broker, which hosts every partition. */
   readonly member: ClusterMember | null;
 }
 
 export class ReplicaFiles {
-  /** Set at a stop: nothing more is begun. */
+  /** Set at shutdown, after which no new operation starts. */
   stopped: SentinelError | null = null;
   readonly #options: ReplicaFilesOptions;
-  readonly #places = new Semaphore(DISK_WORKERS);
+  readonly #slots = new Semaphore(DISK_WORKERS);
 
   constructor(options: ReplicaFilesOptions) {
     this.#options = options;
@@ -52,20 +53,20 @@ export class ReplicaFiles {
     return this.#options.state.rowOf(partitionName(topicId, partition));
   }
 
-  /** Where the metadata want a partition. */
+  /** Returns the nodes to which the metadata assigns a partition. */
   nodesOf({ assignment }: TopicEntry, partition: PartitionId): readonly NodeId[] {
     return assignment?.[partition] ?? [this.#options.node];
   }
 
-  /** One that cannot be opened comes back offline, and so does each after a stop. */
+  /** Returns an offline replica if the log cannot be opened or shutdown has started. */
   open(entry: TopicEntry, partition: PartitionId, settings: TopicSettings): Promise<OpenedPartition> {
-    return this.#places.run(async () => {
+    return this.#slots.run(async () => {
       if (this.stopped === null) return await this.#options.store.open(keyOf(entry, partition), settings.replica);
       return { replica: new OfflineReplica(entry.name, partition, this.stopped), report: null };
     });
   }
 
-  /** Makes empty logs, without rows. Durable when it resolves. */
+  /** Creates empty logs without rows. They are durable when the promise resolves. */
   async create(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
     if (partitions.length === 0) return;
     const { store } = this.#options;
@@ -73,7 +74,7 @@ export class ReplicaFiles {
     await store.syncEntries(entry.engine);
   }
 
-  /** Writes the rows of replicas whose files were just made. Where others had the partition before, they are learners. */
+  /** Writes the rows of newly created replicas. A replica that joins an existing partition starts as a learner. */
   putRows(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
     const { state, random } = this.#options;
     return state.putRows(partitions.map((partition) => {
@@ -88,18 +89,18 @@ export class ReplicaFiles {
   }
 
   /**
-   * Removes partitions `from` and up, to before `to`; their logs are closed. False: the disk or a stop has kept some of it,
-   * for the next start.
+   * Removes the partitions from `from` (inclusive) to `to` (exclusive), whose logs must be closed. Returns false if a
+   * disk error or shutdown left some files for the next startup to remove.
    */
   remove(entry: TopicEntry, from: PartitionId = 0, to: PartitionId = entry.partitions): Promise<boolean> {
     const { state, store, member, metadata: { appliedOffset: since } } = this.#options;
     const partitions = partitionsOf({ partitions: to }, from);
     const rows = partitions.flatMap((partition) => this.rowOf(entry, partition) ?? []);
-    return isDone(async () => {
+    return tryStorageWork(async () => {
       if (this.stopped !== null) throw this.stopped;
-      // A node of a cluster may start with older metadata, and would take the missing files for a loss.
+      // A cluster node can restart with older metadata, and would otherwise mistake the missing files for data loss.
       if (member !== null) await state.putRows(rows.map((row) => ({ ...row, since, isRemoved: true })));
-      await store.removeFromTree(entry, from, to);
+      await store.removeFromLsmStore(entry, from, to);
       // One failed removal must not stop the rest.
       const failures: unknown[] = [];
       await this.#each(partitions, async (partition) => {
@@ -111,9 +112,9 @@ export class ReplicaFiles {
   }
 
   /**
-   * At the start: gives rows to the replicas that have none and may have answered somebody. A broker that is alone writes a
-   * row after the record, and had none in format 1. A node of a cluster that has lost its rows has forgotten its votes: each
-   * replica keeps its log and becomes another one, unless no other replica could be elected.
+   * At startup, creates rows for replicas that have none but may have served requests. A standalone broker writes the
+   * row after the metadata record, and format 1 had no rows. A cluster node that has lost its rows has also lost its
+   * votes, so each replica keeps its log but gets a new identity, unless no other replica could be elected.
    */
   async adopt(entries: readonly TopicEntry[], settingsOf: (entry: TopicEntry) => TopicSettings): Promise<void> {
     const { state, store, member, node, random } = this.#options;
@@ -123,50 +124,52 @@ export class ReplicaFiles {
         const nodes = this.nodesOf(entry, partition);
         const before = entry.moves.get(partition) ?? nodes;
         if (this.rowOf(entry, partition) !== null || ![...nodes, ...before].includes(node)) continue;
-        const isOnly = String(before) === String(node);
-        const kept = isOnly ? await store.onlyVoterOf(keyOf(entry, partition), settingsOf(entry).replica) : null;
-        state.adopt(this.#newRow(entry, partition, kept ?? newReplica(random)));
+        const isSoleReplica = String(before) === String(node);
+        const soleVoter = isSoleReplica
+          ? await store.onlyVoterOf(keyOf(entry, partition), settingsOf(entry).replica)
+          : null;
+        state.adopt(this.#newRow(entry, partition, soleVoter ?? newReplica(random)));
       }
     }
-    // The metadata may not know yet what else there is.
+    // The metadata may be stale and not list every stored replica yet.
     for (const group of member === null ? [] : await store.groups()) {
       if (state.rowOf(group) === null) state.adopt({ ...newReplica(random), group, since: -1, isRemoved: false });
     }
-    // A full disk is served all the same.
-    await isDone(() => state.finishRebuild());
+    // The broker must still start if the disk is full.
+    await tryStorageWork(() => state.finishRebuild());
   }
 
   /**
-   * Removes the remains of deleted topics. Sets unknown partitions aside and returns their names. Only when the
-   * metadata are current. `isInWork`: the topic of this id is being removed by somebody else.
+   * Removes the remains of deleted topics, quarantines unknown partitions, and returns the names of the latter. Call it
+   * only when the metadata is current. `isBeingRemoved` identifies topics that another task is already removing.
    */
-  async sweep(isInWork: (topicId: string) => boolean): Promise<string[]> {
+  async collectGarbage(isBeingRemoved: (topicId: string) => boolean): Promise<string[]> {
     const { state, store, table, metadata } = this.#options;
     const isSpared = (topicId: string, partition: PartitionId): boolean =>
-      isInWork(topicId) || state.rowOf(partitionName(topicId, partition))?.since === -1;
-    const standingOf = (topicId: string, partition: PartitionId): Standing => {
+      isBeingRemoved(topicId) || state.rowOf(partitionName(topicId, partition))?.since === -1;
+    const statusOf = (topicId: string, partition: PartitionId): PartitionStatus => {
       if (table.hasPartition(topicId, partition) || isSpared(topicId, partition)) return "known";
       const since = state.rowOf(partitionName(topicId, partition))?.since ?? Infinity;
-      // A row that is newer than the metadata: they come from a backup.
+      // A row that is newer than the metadata means that the metadata was restored from a backup.
       return since <= metadata.appliedOffset ? "deleted" : "unknown";
     };
-    const left = state.rows().map(({ group }) => group).filter((group) => {
+    const obsoleteGroups = state.rows().map(({ group }) => group).filter((group) => {
       const dash = group.lastIndexOf("-");
-      return group !== METADATA_GROUP && standingOf(group.slice(0, dash), Number(group.slice(dash + 1))) !== "known";
+      return group !== METADATA_GROUP && statusOf(group.slice(0, dash), Number(group.slice(dash + 1))) !== "known";
     });
-    const { setAside, isComplete } = await store.sweep({
-      standingOf,
+    const { strays, isComplete } = await store.removeOrphans({
+      statusOf,
       isDirectoryKnown: (topic, partition, topicId) =>
         table.hasDirectory(topic, partition, topicId) || isSpared(topicId, partition),
     });
-    if (isComplete && left.length > 0) {
-      await isDone(async () => {
-        // The last process may not have synced its removals.
+    if (isComplete && obsoleteGroups.length > 0) {
+      await tryStorageWork(async () => {
+        // The previous process may not have synced its removals.
         for (const engine of ["log", "lsm"] as const) await store.syncEntries(engine);
-        await state.remove(left);
+        await state.remove(obsoleteGroups);
       });
     }
-    return setAside;
+    return strays;
   }
 
   #newRow({ topicId }: TopicEntry, partition: PartitionId, replica: StoredReplica): ReplicaRow {
@@ -177,7 +180,7 @@ export class ReplicaFiles {
   #each(partitions: readonly PartitionId[], work: (partition: PartitionId) => Promise<void>): Promise<void> {
     return inParallel(
       partitions.length,
-      (at) => this.#places.run(() => this.stopped === null ? work(partitions[at]!) : Promise.reject(this.stopped)),
+      (at) => this.#slots.run(() => this.stopped === null ? work(partitions[at]!) : Promise.reject(this.stopped)),
     );
   }
 }
@@ -187,19 +190,19 @@ function keyOf({ name, topicId, engine, assignment, firstOffsets }: TopicEntry, 
   return { topic: name, topicId, engine, partition, firstOffset, nodes: assignment?.[partition] ?? null };
 }
 
-/** The numbers of a topic's partitions, `from` and up. */
+/** Returns the topic's partition ids, starting at `from`. */
 export function partitionsOf({ partitions }: Pick<TopicEntry, "partitions">, from: PartitionId = 0): PartitionId[] {
   return Array.from({ length: partitions - from }, (_, at) => from + at);
 }
 
-/** What a disk refused, with what was being done; anything else is passed on as it is. */
-export function storageError(thrown: unknown, what: string): unknown {
+/** Wraps a `PlatformError` in a `storage_error` that names the operation. Returns any other error unchanged. */
+export function storageError(thrown: unknown, operation: string): unknown {
   if (!(thrown instanceof PlatformError)) return thrown;
-  return new SentinelError("storage_error", `${what}: ${thrown.message}`, { cause: thrown });
+  return new SentinelError("storage_error", `${operation}: ${thrown.message}`, { cause: thrown });
 }
 
-/** For work that the next start makes up for. False: the disk has refused it, or a stop has ended it. */
-export async function isDone(work: () => Promise<void>): Promise<boolean> {
+/** Runs work that the next startup can complete. Returns false if it failed because of a disk error or shutdown. */
+export async function tryStorageWork(work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
     return true;

@@ -1,4 +1,4 @@
-/** The broker's requests and answers. Every protocol translates to and from these types. */
+/** The broker's request and response types. Every protocol translates to and from them. */
 import type { Pending } from "../base/async.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -7,37 +7,51 @@ import type { NodeDescription } from "../cluster/cluster_view.ts";
 import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
 import type { RecordInput } from "../records/record.ts";
 import type { TopicRegistry } from "./topic_registry.ts";
-import type { RuleOf } from "../cluster/partition_store.ts";
+import type { CommitPolicyFactory } from "../cluster/partition_store.ts";
 import type { FollowerState } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { ConfigChange } from "../metadata/topic_config.ts";
 
-/** How many copies an acknowledgement waits for (Kafka's acks 0, 1, −1). */
+/** Kafka's `acks` levels 0, 1 and -1. */
 export type Acks = "none" | "leader" | "all";
 
 /**
- * What an acknowledgement stands on. `memory`: this process (`--memory`); `os`: the page cache, survives the process;
- * `interval`: synced within the flush interval; `fsync`: survives power loss here; `quorum-fsync`: on a majority of nodes.
+ * The durability that an acknowledgement guarantees:
+ *
+ * - `memory`: held only in this process (`--memory`).
+ * - `os`: in the page cache, so it survives a process crash.
+ * - `interval`: synced within the flush interval.
+ * - `fsync`: synced on this node, so it survives power loss.
+ * - `quorum-fsync`: synced on a majority of the replicas.
  */
 export type AckDurability = "memory" | "os" | "interval" | "fsync" | "quorum-fsync";
 
 export interface ProduceOptions {
-  /** The producer is new, and this is not its first batch: `out_of_order_sequence` unless the partition knows it. */
+  /**
+   * The producer's first batch is unacknowledged. Fails with `out_of_order_sequence` unless the partition knows the
+   * producer.
+   */
   readonly followsFirst?: boolean;
   readonly acks: Acks;
-  /** Append only if the partition ends at this offset (HTTP If-Match); else `offset_mismatch` with `tail`. */
+  /**
+   * Appends only if the log ends at this offset (HTTP If-Match). Otherwise fails with `offset_mismatch`, which includes
+   * `tail`.
+   */
   readonly expectedOffset?: Offset;
-  /** Of `produceIdempotent`: earlier keys of the topic whose requests will not be sent again. They make room for others. */
+  /**
+   * For `produceIdempotent`: earlier idempotency keys of the topic that the client will not retry, so they can be
+   * evicted.
+   */
   readonly doneKeys?: readonly string[];
-  /** Records of this producer: those that the partitions have already are not stored again. */
+  /** The idempotent producer of the records. Records that a partition already has are not stored again. */
   readonly producer?: RecordsProducer;
 }
 
-/** The producer of records that are not in a batch yet. */
+/** The idempotent producer of records that the broker batches. */
 export interface RecordsProducer {
   readonly producerId: ProducerId;
   readonly epoch: number;
-  /** The sequence of the next record in each partition; 0 where none is named. */
+  /** The next sequence number per partition. Defaults to 0. */
   readonly sequences: ReadonlyMap<PartitionId, number>;
 }
 
@@ -46,20 +60,20 @@ export interface ProduceAck {
   readonly partition: PartitionId;
   readonly first: Offset;
   readonly count: number;
-  /** The broker's append time for `message.timestamp.type=LogAppendTime`, else −1. */
+  /** The broker's append time if `message.timestamp.type=LogAppendTime`, otherwise -1. */
   readonly logAppendTimeMs: TimestampMs;
   readonly logStart: Offset;
   readonly durability: AckDurability;
-  /** Set when the topic's `compression.type` has made the batch larger: by so many bytes. */
+  /** The number of bytes by which conversion to the topic's `compression.type` enlarged the batch, if it did. */
   readonly grownBytes?: number;
 }
 
-/** What a partition knows of one idempotent producer. */
+/** A partition's state for one idempotent producer. */
 export interface ProducerDescription {
   readonly producerId: ProducerId;
   readonly epoch: number;
   readonly lastSequence: number;
-  /** The largest timestamp of its last batch. */
+  /** The maximum timestamp of the producer's last batch. */
   readonly lastTimestamp: TimestampMs;
 }
 
@@ -68,124 +82,143 @@ export type StartOffset = Offset | "earliest" | "latest";
 
 export interface FetchPartition {
   readonly topic: string;
-  /** The incarnation of the topic that the offset belongs to; another one is `topic_id_mismatch`. Absent: any. */
+  /** If set, the fetch fails with `topic_id_mismatch` unless the topic has this id. */
   readonly topicId?: string;
   readonly partition: PartitionId;
   readonly offset: StartOffset;
-  /** Most bytes of this partition; the first batch of the answer is always whole. */
+  /** The byte limit for this partition. The first batch of the response is returned even if it is larger. */
   readonly maxBytes: number;
-  /** The leader epoch that the reader knows (KIP-320); see `checkEpoch`. Absent: it knows none. */
+  /** The client's current leader epoch (KIP-320), if it has one. See `checkEpoch`. */
   readonly currentEpoch?: Epoch;
-  /** The epoch of the last record that the reader has, which it holds against our log. Absent: nothing to compare. */
+  /** The epoch of the client's last fetched record, if any. Used to detect log divergence. */
   readonly lastFetchedEpoch?: Epoch;
 }
 
 export interface FetchRequest {
   readonly partitions: readonly FetchPartition[];
-  /** The caller reads all partitions of one topic and knows so many: when there are more, the wait ends. Absent: it does not. */
+  /**
+   * Set if the client reads all partitions of one topic, to the count that it knows. The wait ends if the topic has
+   * more.
+   */
   readonly partitionsKnown?: number;
-  /** Answer as soon as this many bytes are there, or … */
+  /** The fetch returns as soon as this many bytes are available. */
   readonly minBytes: number;
-  /** … after this long. 0: at once. */
+  /** The maximum time to wait for `minBytes`. 0 returns immediately. */
   readonly waitMs: number;
-  /** Most bytes of the whole answer; the first batch is always whole. */
+  /** The byte limit for the entire response. The first batch is returned even if it is larger. */
   readonly maxBytes: number;
-  /** Somebody looks at the log and consumes nothing: the read counts in no metric. */
+  /** The read inspects the log without consuming it, and is excluded from the consumption and latency metrics. */
   readonly isPeek?: boolean;
   /**
-   * For a caller who must find memory before it gets much. If there is more than `LIMITS.smallRequestBytesMax`, or it is not
-   * in memory, the answer comes at once and without batches; see `isWithheld`.
+   * For callers that must reserve memory before a large read. If more than `LIMITS.smallRequestBytesMax` is available,
+   * or the data is not cached, the fetch returns immediately without batches. See `isWithheld`.
    */
   readonly isSmallOnly?: boolean;
-  /** Asked before each look into the log: what the answers of all callers may take. Absent: it counts elsewhere. */
+  /**
+   * The shared response memory budget, from which each read reserves. Omit it if the memory is accounted for elsewhere.
+   */
   readonly memory?: ReadMemory;
 }
 
-/** Room for what reads bring into memory. */
+/** A memory budget for reads. */
 export interface ReadMemory {
-  /** As much of `wantedBytes` as there is room for, at least a small part; to be given back when the read is over. */
-  handleFrame(wantedBytes: number): number;
-  giveBack(bytes: number): void;
   /**
-   * A wait until there is room; null: `take` finds some now. Absent: reads never wait. `hasAtMost` says whether all that
-   * there is to read has so many bytes at most: a small read need not wait behind large ones.
+   * Reserves as much of `wantedBytes` as is available, and always a small minimum. Release it when the read has
+   * finished.
    */
-  awaitRoom?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null;
+  reserve(wantedBytes: number): number;
+  release(bytes: number): void;
+  /**
+   * Waits for memory, or returns null if it can be reserved immediately. If this method is absent, reads never wait.
+   * `hasAtMost` reports whether the available data fits in a number of bytes, so that a small read need not queue
+   * behind large ones.
+   */
+  waitForCapacity?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null;
 }
 
 /** A read that waits for memory. Resolves with the bytes reserved, or 0 if it was canceled first. */
 export type MemoryReservation = Pending<number>;
 
-/** One partition's part of a fetch: whole batches, the first of which contains `offset` (unless at the end). */
+/**
+ * One partition of a fetch response. It has only complete batches, and the first contains `offset` unless that is the
+ * log end.
+ */
 export interface FetchedPartition {
   readonly topic: string;
-  /** Of the topic that was read; absent when there was none. */
+  /** Absent if the topic did not exist. */
   readonly topicId?: string;
   readonly partition: PartitionId;
-  /** The offset asked for, resolved: where reading began. Records before it in the first batch are to be skipped. */
+  /** The resolved start offset. The caller must skip earlier records in the first batch. */
   readonly offset: Offset;
   readonly batches: readonly RecordBatch[];
   readonly highWatermark: Offset;
-  /** Below it no transaction is undecided: what readers of committed records see. */
+  /** The last stable offset: no transaction below it is open. */
   readonly lastStable: Offset;
   readonly logStart: Offset;
-  /** The reader's last record is not ours: where our log left its epoch (KIP-595). No batches then. */
+  /**
+   * Set if the client's log has diverged (KIP-595), to the end of its last epoch in this log. `batches` is then empty.
+   */
   readonly diverging?: EpochEnd;
-  /** What went wrong in this partition alone; the others' answers stand. */
+  /** An error that affects only this partition. */
   readonly error?: SentinelError;
 }
 
-/** A wait that its caller may end early: `cancel` makes the promise resolve with what is there. */
+/** A fetch in progress. `cancel` resolves it early with the available data. */
 export type PendingFetch = Pending<readonly FetchedPartition[]>;
 
-/** The end of a leader epoch in a log: the start of the next one, or the log's end. */
+/** The end of a leader epoch: the start offset of the next epoch, or the log end offset. */
 export interface EpochEnd {
   readonly epoch: Epoch;
   readonly endOffset: Offset;
 }
 
-/** What `listOffset` looks for: an end of the log, its newest record by time, or the first one at or after a time. */
-export type OffsetSpec = BucketPlace | "earliest" | "latest" | "newest" | TimestampMs;
+/**
+ * The target of `listOffset`: an end of the log, the record with the highest timestamp, or the first record at or after
+ * a timestamp.
+ */
+export type OffsetSpec = TieredOffsetSpec | "earliest" | "latest" | "newest" | TimestampMs;
 
-/** Where something is in a log. */
+/** The result of `listOffset`. */
 export interface ListedOffset extends OffsetAndTimestamp {
-  /** The leader epoch of that place; −1 when it is not known. */
+  /** The leader epoch at the offset, or -1 if unknown. */
   readonly epoch: Epoch;
 }
 
 export interface OffsetAndTimestamp {
   readonly offset: Offset;
-  /** −1 when no record is meant (the end of the log). */
+  /** -1 if the offset does not identify a record, as at the log end. */
   readonly timestamp: TimestampMs;
 }
 
-/** A partition as the metadata and this node know it. */
+/** A partition according to the metadata and this node's view of the cluster. */
 export interface PartitionDescription {
   readonly partition: PartitionId;
-  /** Null: no leader is known. */
+  /** Null if no leader is known. */
   readonly leader: NodeId | null;
   readonly epoch: Epoch;
   readonly replicas: readonly NodeId[];
   readonly isr: readonly NodeId[];
-  /** Set when this node's replica is offline (damaged or failed storage): what is wrong, for people. */
+  /** A human-readable reason, if this node's replica is offline because of corruption or a storage failure. */
   readonly offline?: string;
 }
 
-/** What a replica knows of its partition; of the leader's, that is how the partition is. */
+/** The state of one replica. The leader's state is authoritative for the partition. */
 export interface PartitionState {
   readonly partition: PartitionId;
   /** Log start offset. */
   readonly start: Offset;
-  /** Log end offset: also what is not committed. */
+  /** Log end offset, including uncommitted records. */
   readonly end: Offset;
   readonly highWatermark: Offset;
-  /** Bytes of the log's segments. */
+  /** The total size of the log's segments. */
   readonly bytes: number;
-  /** Set when the replica is offline (damaged or failed storage): what is wrong, for people. */
+  /** A human-readable reason, if the replica is offline because of corruption or a storage failure. */
   readonly offline?: string;
-  /** A description of damage that the scrub found and no read has met since. The rest is served. */
+  /**
+   * Describes corruption that the scrubber found and that no read has hit since. The intact records are still served.
+   */
   readonly damaged?: string;
-  /** Set when it leads other replicas. */
+  /** Set if the replica is a leader with followers. */
   readonly followers?: readonly FollowerState[];
 }
 
@@ -199,28 +232,31 @@ export interface TopicDescription {
   readonly partitions: readonly PartitionDescription[];
 }
 
-/** A partition with what its leader knows. */
-export type WholePartition = PartitionDescription & PartitionState;
+/** A partition description with its leader's state. */
+export type PartitionWithState = PartitionDescription & PartitionState;
 
-/** A topic with what the leaders of its partitions know. */
+/** A topic description with the state of each partition's leader. */
 export interface TopicWithState extends TopicDescription {
-  readonly partitions: readonly WholePartition[];
+  readonly partitions: readonly PartitionWithState[];
 }
 
 export interface CreateTopicOptions {
   /** Default: the broker's `--partitions`. */
   readonly partitions?: number;
-  /** −1, the default: three, or as many as there are nodes; one where records are not synced. */
+  /**
+   * The replication factor. The default, -1, selects 3 if there are at least three nodes and durability is fsync,
+   * otherwise 1.
+   */
   readonly replicas?: number;
-  /** The nodes of each partition, the preferred leader first, instead of `partitions` and `replicas`. */
+  /** The replica nodes of each partition, preferred leader first. Replaces `partitions` and `replicas`. */
   readonly assignment?: Assignment;
   readonly config?: Readonly<Record<string, string>>;
 }
 
-/** For each partition its nodes, as many for each; all are of the cluster. */
+/** The replica nodes of each partition. All lists have the same length and contain only nodes of the cluster. */
 export type Assignment = readonly (readonly NodeId[])[];
 
-/** A topic that could be made. */
+/** The topic that a valid create request would produce. */
 export interface TopicPlan {
   readonly topicId: string;
   readonly partitions: number;
@@ -230,119 +266,122 @@ export interface TopicPlan {
 
 /** A change to a topic. */
 export interface TopicChange {
-  /** May only grow. */
+  /** The partition count can only increase. */
   readonly partitions?: number;
-  /** Where the partitions go that are added; as many as those, with as many nodes each as the others have. */
+  /** The assignment of the added partitions: one list per new partition, with the topic's replication factor. */
   readonly added?: Assignment;
   /** Absent fields stay unchanged. */
   readonly config?: Readonly<Record<string, ConfigChange>>;
-  /** Settings that `config` does not name return to their defaults instead. */
+  /** If true, configs that `config` does not list are reset to their defaults. */
   readonly replacesConfig?: boolean;
 }
 
-/** The data directory, and the room around it. */
+/** The data directory and its disk space. */
 export interface LogDirectoryDescription {
   readonly path: string;
-  /** Of the file system that it lies on; null: the disk cannot tell. */
+  /** The size of the file system, or null if unknown. */
   readonly totalBytes: number | null;
-  /** Bytes of the disk that this process may still use. */
+  /** The disk space available to this process. */
   readonly usableBytes: number | null;
 }
 
 export type { NodeDescription };
 
 export interface ClusterDescription {
-  /** Those of the nodes, up or down, that are being removed: they take no new replica. */
+  /** The nodes that are being removed, whether up or down. They receive no new replicas. */
   readonly leaving?: readonly NodeId[];
   readonly clusterId: string;
-  /** −1: none is known now. */
+  /** -1 if no controller is known. */
   readonly controller: NodeId;
-  /** A later controller has a larger one. */
+  /** Increases with each controller election. */
   readonly controllerEpoch: Epoch;
-  /** Those that are up, the one that answers first. */
+  /** The nodes that are up, starting with the responding node. */
   readonly nodes: readonly NodeDescription[];
-  /** Those that the one that answers cannot reach. */
+  /** The nodes that are unreachable from the responding node. */
   readonly down: readonly NodeDescription[];
 }
 
-/** Counters and gauges of the broker's own work; metrics reads them. */
+/** The broker's counters and gauges, which `src/metrics` renders. */
 export interface BrokerCounters {
   recordsProduced: number;
   recordsConsumed: number;
   bytesProduced: number;
   bytesConsumed: number;
   errors: number;
-  /** Passes of the background compactor that were finished, and what they did. */
+  /** Completed compaction passes, followed by their totals. */
   compactionPasses: number;
   compactionReadBytes: number;
   compactionWrittenBytes: number;
   compactionRemovedRecords: number;
   compactionMs: number;
   compactionFailures: number;
-  /** Compacted partitions that could not be compacted and were not since. */
+  /** Partitions whose last compaction attempt failed. */
   compactionFailedPartitions: number;
-  /** Bytes of segments that went to the bucket and came from it; work with it that failed. */
+  /** Segment bytes uploaded to and downloaded from the object store, and failed tiered storage operations. */
   bucketUploadedBytes: number;
   bucketDownloadedBytes: number;
   bucketFailures: number;
-  /** Bytes of the partitions that this node leads which should be in the bucket, and are not yet. */
+  /** Bytes that await upload, in the partitions that this node leads. */
   readonly bucketPendingBytes: number;
-  /** Topics and offsets in the bucket are at least as new as this; 0: this node has saved none. */
+  /** The topics and offsets in the object store are at least as recent as this time. 0 if this node has saved none. */
   bucketSavedMs: TimestampMs;
-  /** Bytes that the scrub has read, and its finished passes. */
+  /** Bytes read by the scrubber, and its completed passes. */
   scrubReadBytes: number;
   scrubPasses: number;
-  /** Places with damage that it has told, and how many there are now. */
-  scrubDamage: number;
-  scrubDamagedPlaces: number;
-  /** Bytes that the current pass has still to read. */
+  /** Corrupt ranges reported in total, and those that are currently known. */
+  scrubCorruptions: number;
+  scrubCorruptRanges: number;
+  /** Bytes left to read in the current pass. */
   scrubRemainingBytes: number;
-  /** How long ago the next pass should have come to where the last one is. */
+  /** The time by which the age of the last complete pass exceeds the scrub period. */
   scrubLagMs: number;
-  /** Lookups by key that were answered, and those of them that found a record. */
+  /** Completed key lookups, and those that found a record. */
   keyLookups: number;
   keyLookupsFound: number;
-  /** Indexes of keys that were not their log's and were built anew, and steps that failed. */
+  /** Key indexes rebuilt because they did not match their log, and failed index updates. */
   keyIndexRebuilds: number;
   keyIndexFailures: number;
-  /** Idempotency keys that are kept, and requests that were answered from one. */
+  /** Retained idempotency keys, and requests that received a stored response. */
   idempotencyKeys: number;
   idempotencyReplays: number;
 }
 
-/** Events of a broker that belong to no request. */
+/** Callbacks for events that belong to no request, and optional components. */
 export interface BrokerHooks {
   readonly onError?: (error: SentinelError) => void;
   /** Events for the broker's log that are not errors. */
   readonly log?: (level: "info" | "warn", message: string) => void;
-  /** Since this moment users may do only what ACLs allow. */
+  /** Called when the first ACL is created. From then on, users can do only what ACLs allow. */
   readonly onFirstAcl?: () => void;
-  /** The data directory is there and is ours. */
+  /** Called once the data directory exists and this process owns it. */
   readonly onDirectoryReady?: () => void;
-  /** Left out: the broker is alone. */
+  /** Omitted for a standalone broker. */
   readonly cluster?: ClusterNode;
-  /** Left out: it has no bucket. */
+  /** Omitted without tiered storage. */
   readonly tier?: BucketHooks | undefined;
   /** Only tests set it. */
-  readonly ruleOf?: RuleOf;
+  readonly commitPolicyOf?: CommitPolicyFactory;
 }
 
 export interface BucketHooks {
-  readonly pastOf: (present: LocalLog) => RemoteLog;
+  readonly createRemoteLog: (present: LocalLog) => RemoteLog;
   /** Set by the broker. */
   topics: TopicRegistry;
 }
 
-/** The first offset on the disk, the last one in the bucket, and the one behind that (KIP-405, 1005, 1023). */
-export type BucketPlace = "earliest-local" | "latest-uploaded" | "earliest-pending";
+/**
+ * The local log start offset, the last uploaded offset, and the first offset not yet uploaded (KIP-405, KIP-1005,
+ * KIP-1023).
+ */
+export type TieredOffsetSpec = "earliest-local" | "latest-uploaded" | "earliest-pending";
 
-/** A record and the partition that its producer chose, if it did. */
+/** A record with the partition that the producer specified, if any. */
 export interface ProducerRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
 }
 
-/** The outcome for one partition of a produce that touched several. */
+/** The outcome for one partition of a multi-partition produce request. */
 export type ProduceOutcome =
   | { readonly ok: true; readonly ack: ProduceAck; readonly indexes: readonly number[] }
   | {
@@ -352,11 +391,14 @@ export type ProduceOutcome =
     readonly indexes: readonly number[];
   };
 
-/** What became of a request with an idempotency key. */
+/** The result of a request with an idempotency key. */
 export interface IdempotentResult {
-  /** Nothing was appended now: an earlier request with the key has stored everything, and this is its answer. */
+  /**
+   * True if nothing was appended because an earlier request with the key stored all records. The outcomes are that
+   * request's.
+   */
   readonly replayed: boolean;
-  /** One for each run of offsets; a partition has several where a crash came between. */
+  /** One outcome per contiguous offset range. A partition can have several if a crash interrupted the request. */
   readonly outcomes: readonly ProduceOutcome[];
 }
 

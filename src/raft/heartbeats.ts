@@ -2,37 +2,42 @@ import type { Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 
 /**
- * When a group's heartbeats are due. All groups of a node beat at the same moments, so that their messages share a frame.
+ * Schedules a group's heartbeats. All groups on a node send them at the same times, so that their messages share a
+ * frame.
  *
- * A group is quiet when its log has not grown for a while. Then it beats less often, and its replicas wait so much longer
- * for each other. Each replica sees that by itself. If they disagree, it costs a pre-vote: safety never rests on time.
+ * A group is idle when its log has not grown for a while. It then sends heartbeats less often, and its replicas extend
+ * their timeouts by the same amount. Each replica detects idleness independently. A disagreement costs only a pre-vote,
+ * because safety never depends on timing.
  */
 export class Heartbeats {
   #endOffset: Offset = -1;
   #grewMs = 0;
-  #isQuiet = false;
+  #isIdle = false;
   #lastMs = 0;
 
-  /** What is added to an election timeout. */
+  /** The time added to the election timeout. */
   get graceMs(): number {
-    return this.#isQuiet ? LIMITS.raftIdleHeartbeatMs - LIMITS.raftHeartbeatMs : 0;
+    return this.#isIdle ? LIMITS.raftIdleHeartbeatMs - LIMITS.raftHeartbeatMs : 0;
   }
 
-  /** Where the log ends, with each heartbeat that is sent and each append that is taken. */
+  /** Called with the log end offset for each heartbeat sent and each append accepted. */
   recordEndOffset(endOffset: Offset, nowMs: number): void {
     if (endOffset !== this.#endOffset) [this.#endOffset, this.#grewMs] = [endOffset, nowMs];
-    this.#isQuiet = nowMs - this.#grewMs >= LIMITS.raftIdleAfterMs;
+    this.#isIdle = nowMs - this.#grewMs >= LIMITS.raftIdleAfterMs;
   }
 
-  /** The leader sends one now. */
-  begin(nowMs: number): void {
+  /** Records that the leader is sending a heartbeat now. */
+  recordSent(nowMs: number): void {
     this.#lastMs = nowMs;
   }
 
-  /** `settledOffset`: the log's end, if every replica has it and has answered the last heartbeat. */
+  /**
+   * `settledOffset` is the log end offset if every replica has reached it and replied to the last heartbeat, otherwise
+   * null.
+   */
   dueMs(settledOffset: Offset | null): number {
-    const isQuiet = this.#isQuiet && settledOffset === this.#endOffset;
-    const everyMs = isQuiet ? LIMITS.raftIdleHeartbeatMs : LIMITS.raftHeartbeatMs;
-    return (Math.floor(this.#lastMs / everyMs) + 1) * everyMs;
+    const isIdle = this.#isIdle && settledOffset === this.#endOffset;
+    const intervalMs = isIdle ? LIMITS.raftIdleHeartbeatMs : LIMITS.raftHeartbeatMs;
+    return (Math.floor(this.#lastMs / intervalMs) + 1) * intervalMs;
   }
 }

@@ -5,45 +5,46 @@ import type { VoterSet } from "./raft_log.ts";
 export interface MembersChange {
   readonly me: ReplicaId;
   readonly voters: VoterSet;
-  /** What the voters should become. Those that are no voters yet are learners meanwhile. */
+  /** The target voter set. Its replicas that are not voters yet are learners. */
   readonly wanted: VoterSet;
-  /** It has what was committed a moment ago. */
+  /** Whether the replica has reached a recent commit offset. */
   readonly hasCaughtUp: (replica: ReplicaId) => boolean;
-  /** It does not answer, or another one is in its place. */
-  readonly isGone: (replica: ReplicaId) => boolean;
+  /** Whether the replica is unresponsive or has been replaced by a new incarnation. */
+  readonly isDown: (replica: ReplicaId) => boolean;
 }
 
 /**
- * The next set on the way from one set of voters to another; null: there is none, or a replica has to catch up or to come
- * back first.
- * One voter comes or goes at a time, so that each two sets have a majority in common. When a new voter is ready, a dead
- * voter is removed before it is added, and a live voter after. So no step makes the group weaker.
+ * Returns the next voter set on the way to the target. Returns null if the target is reached, or if a replica must
+ * first catch up or come back online.
+ *
+ * One voter is added or removed at a time, so the majorities of consecutive sets overlap. Once a new voter is ready, a
+ * dead voter is removed before the addition and a live voter after it, so no step reduces fault tolerance.
  */
 export function nextVoterSet(change: MembersChange): VoterSet | null {
   const next = nextStep(change);
-  const living = next?.filter((voter) => isSameReplica(voter, change.me) || !change.isGone(voter)) ?? [];
-  return next !== null && isMajority(living.length, next.length) ? next : null;
+  const live = next?.filter((voter) => isSameReplica(voter, change.me) || !change.isDown(voter)) ?? [];
+  return next !== null && isMajority(live.length, next.length) ? next : null;
 }
 
-function nextStep({ me, voters, wanted, hasCaughtUp, isGone }: MembersChange): VoterSet | null {
+function nextStep({ me, voters, wanted, hasCaughtUp, isDown }: MembersChange): VoterSet | null {
   const added = wanted.filter((replica) => !isIn(voters, replica));
   const removed = voters.filter((voter) => !isIn(wanted, voter));
   if (added.length + removed.length === 0) return null;
-  // Two would both be needed: a single voter goes on alone until all others are there. It stays for this step: after a
-  // crash it may be the only one that knows the new set, and only a voter asks for votes.
+  // A set of two would need both voters for a quorum, so a single voter waits until all new replicas have caught up. It
+  // stays a voter in this step: after a crash it may be the only replica with the new set, and only voters campaign.
   if (voters.length === 1) return added.every(hasCaughtUp) ? [...wanted, ...removed] : null;
 
   const others = removed.filter((voter) => !isSameReplica(voter, me));
-  const gone = others.find(isGone);
+  const dead = others.find(isDown);
   const isReplaced = voters.length > wanted.length && removed.length < voters.length;
-  if (removed.length > 0 && (added.length === 0 || isReplaced)) return without(voters, gone ?? others[0] ?? me);
+  if (removed.length > 0 && (added.length === 0 || isReplaced)) return without(voters, dead ?? others[0] ?? me);
   const ready = added.find(hasCaughtUp);
   if (ready === undefined) return null;
-  if (gone !== undefined) return without(voters, gone);
-  // In the order that is wanted: the first one should lead.
+  if (dead !== undefined) return without(voters, dead);
+  // Keep the target order, because the first voter is the preferred leader.
   return [...wanted.filter((replica) => isSameReplica(replica, ready) || isIn(voters, replica)), ...removed];
 }
 
-function without(voters: VoterSet, gone: ReplicaId): VoterSet {
-  return voters.filter((voter) => !isSameReplica(voter, gone));
+function without(voters: VoterSet, dead: ReplicaId): VoterSet {
+  return voters.filter((voter) => !isSameReplica(voter, dead));
 }

@@ -1,7 +1,7 @@
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import type { LogBatch, LogSnapshot } from "./raft_log.ts";
 
-/** What the replicas of one group tell each other. Any message may be lost, late, repeated or out of order. */
+/** The messages between the replicas of one group. Any message may be lost, delayed, duplicated or reordered. */
 export type RaftMessage =
   | AppendEntries
   | AppendReply
@@ -18,70 +18,85 @@ export type RaftMessage =
 export interface AppendEntries {
   readonly kind: "AppendEntries";
   readonly epoch: Epoch;
-  /** The follower takes the batches only if its record before `prevOffset` has this epoch: then the logs are equal up to there. */
+  /**
+   * The log matching check: the follower accepts the batches only if its record before `prevOffset` has epoch
+   * `prevEpoch`.
+   */
   readonly prevOffset: Offset;
   readonly prevEpoch: Epoch;
   readonly batches: readonly LogBatch[];
   readonly commitOffset: Offset;
-  /** Followers trim up to here. */
+  /** The log start offset, to which followers trim. */
   readonly startOffset: Offset;
-  /** Every replica has its log durably up to here; tombstones may only go below it. */
+  /** Every replica has the log durably up to this offset. Tombstones may be removed only below it. */
   readonly minMatchOffset: Offset;
-  /** Counts up. Once a majority has answered a round, no other replica led when that round began. */
+  /**
+   * The heartbeat round, which only increases. Once a majority has acknowledged a round, no other replica was leader
+   * when it started.
+   */
   readonly round: number;
 }
 
 export interface AppendReply {
   readonly kind: "AppendReply";
   readonly epoch: Epoch;
-  /** Up to here the follower's log is durable and equal to the leader's. */
+  /** The follower's log is durable and matches the leader's up to this offset. */
   readonly matchOffset: Offset;
   readonly endOffset: Offset;
   readonly startOffset: Offset;
-  /** The newest round that the follower has heard of. */
+  /** The latest heartbeat round that the follower has received. */
   readonly round: number;
   readonly isFull: boolean;
-  /** The append did not fit. The newest epoch that both logs may have, and where it ends in the follower's. */
+  /**
+   * Set if the append was rejected: the latest epoch that both logs may share, and its end offset in the follower's
+   * log.
+   */
   readonly diverging: { readonly epoch: Epoch; readonly endOffset: Offset } | null;
 }
 
-/** Leader to follower: what you need next is no longer in my log; begin yours at the snapshot's offset. */
+/**
+ * Leader to follower: the next records that the follower needs are no longer in the log, so it must restart at the
+ * snapshot's offset.
+ */
 export interface InstallSnapshot {
   readonly kind: "InstallSnapshot";
   readonly epoch: Epoch;
   readonly round: number;
   readonly snapshot: LogSnapshot;
-  /** For a learner whose log ends here: it must begin again although it has these records. Else null. */
+  /**
+   * If not null, a learner whose log ends at this offset must reset its log, even though it has the records before the
+   * snapshot.
+   */
   readonly onlyAtEnd: Offset | null;
 }
 
 export interface RequestVote {
   readonly kind: "RequestVote";
-  /** The epoch that the sender wants to lead. */
+  /** The epoch in which the sender wants to become leader. */
   readonly epoch: Epoch;
   readonly lastEpoch: Epoch;
   readonly endOffset: Offset;
-  /** Asks only whether the vote would be given; it changes no state. */
+  /** A pre-vote only checks whether the vote would be granted. It changes no state. */
   readonly isPreVote: boolean;
-  /** The leader has asked the sender to take over, so a living leader is no reason to refuse. */
+  /** The election is part of a leadership transfer, so voters must not reject it for having a live leader. */
   readonly isTransfer: boolean;
 }
 
 export interface VoteReply {
   readonly kind: "VoteReply";
-  /** The epoch of the request when the vote is granted, else the voter's own. */
+  /** The request's epoch if the vote is granted, otherwise the voter's own. */
   readonly epoch: Epoch;
   readonly isPreVote: boolean;
   readonly isGranted: boolean;
 }
 
-/** Leader to voter: you have everything; begin an election now. */
+/** Leader to an up-to-date voter: start an election immediately. Completes a leadership transfer. */
 export interface TimeoutNow {
   readonly kind: "TimeoutNow";
   readonly epoch: Epoch;
 }
 
-/** Answer to a message for an earlier incarnation: the replica that you mean is gone for good, I am in its place. */
+/** The reply to a message for an earlier incarnation: that replica no longer exists, and the sender has replaced it. */
 export interface ReplicaReplaced {
   readonly kind: "Present";
 }
@@ -108,7 +123,7 @@ export interface RepairRequest {
 export interface RepairReply {
   readonly kind: "RepairReply";
   readonly epoch: Epoch;
-  /** Of the request. */
+  /** The id of the request. */
   readonly id: number;
   /** The leader's log end offset when the request arrived. */
   readonly endOffset: Offset;
@@ -127,9 +142,7 @@ export function changesLog(message: RaftMessage): boolean {
   return message.kind === "InstallSnapshot" || (message.kind === "AppendEntries" && message.batches.length > 0);
 }
 
-/** What a replica gives its driver after each input. */
-
-/** What a replica must remember over a crash beside its log: it votes once an epoch. */
+/** The state that a replica persists besides its log, so that it votes at most once per epoch (etcd's `HardState`). */
 export interface StoredVote {
   readonly epoch: Epoch;
   readonly votedFor: ReplicaId | null;
@@ -143,14 +156,14 @@ export interface StoredLoss {
    */
   readonly integrity?: "suspect" | "corrupt" | undefined;
   /**
-   * Every future leader has the records below it. A replica with a shorter log is suspect, and a suspect supports no
-   * candidate with a shorter log, including itself.
+   * Every future leader has the records below this offset. A replica with a shorter log is suspect, and a suspect
+   * supports no candidate with a shorter log, including itself.
    */
   readonly minEndOffset?: Offset;
 }
 
 export interface RaftOutput {
-  /** To be stored before any of the messages leaves; null: nothing has changed. */
+  /** Must be persisted before any of the messages is sent. Null if unchanged. */
   readonly vote: StoredVote | null;
   readonly messages: readonly Envelope[];
 }

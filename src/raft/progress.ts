@@ -4,7 +4,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { AppendReply } from "./messages.ts";
 import type { LogBatch } from "./raft_log.ts";
 
-/** Records that a follower needs next: batches from `from` on, none beyond `upTo`, about `maxBytes`. */
+/** The records that a follower needs next: batches in `[from, upTo)`, up to about `maxBytes`. */
 export interface AppendRange {
   readonly to: ReplicaId;
   readonly epoch: Epoch;
@@ -14,56 +14,63 @@ export interface AppendRange {
 }
 
 /**
- * What a leader knows of one other replica, and which appends are on their way there.
+ * The leader's view of one follower, including the appends in flight to it.
  *
  * - matchOffset ≤ nextOffset
- * - matchOffset only rises while the same replica leads, unless the follower reports that it has lost records
+ * - matchOffset only increases under the same leader, unless the follower reports that it has lost records
  */
 export class Progress {
   readonly replica: ReplicaId;
-  /** Durable there and equal to our log. Zero until it answers. */
+  /** The follower's log is durable and matches the leader's up to this offset. Zero until its first reply. */
   matchOffset: Offset = 0;
-  /** The next append begins here. Records between `matchOffset` and this offset are in flight or lost. */
+  /**
+   * The offset at which the next append starts. Records between `matchOffset` and this offset are in flight or lost.
+   */
   nextOffset: Offset;
   startOffset: Offset = 0;
-  /** The newest round that it has answered. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   round = 0;
-  /** When it answered last. */
-  heardMs: number;
-  hasAnswered = false;
+  /** The time of the follower's last reply. */
+  lastReplyMs: number;
+  hasReplied = false;
   isFull = false;
-  /** It had all that was committed at the heartbeat before the last one. Only such a replica may become a voter. */
+  /**
+   * Whether the follower has reached the commit offset of the previous heartbeat. A learner is promoted only if this is
+   * true.
+   */
   hasCaughtUp = false;
-  /** When it last answered and had caught up. For people: no rule rests on it. */
+  /**
+   * The time of the last reply at which the follower was caught up. For monitoring only; Raft does not depend on it.
+   */
   caughtUpMs: number;
-  /** A learner that must begin again: the end of its log, which the order names. */
-  restartsAt: Offset | null = null;
+  /** For a learner that must reset its log: its log end offset, which is sent as `InstallSnapshot.onlyAtEnd`. */
+  resetAtEnd: Offset | null = null;
 
-  /** An append did not fit. Only heartbeats go out until one fits. */
+  /** Set after a rejected append. Only heartbeats are sent until the follower accepts one. */
   #isProbing = false;
-  /** The round of the newest probe. Earlier answers are about positions that we have given up. */
+  /** The round of the latest probe. Replies from earlier rounds refer to offsets that the leader has abandoned. */
   #probeRound = 0;
   #committedAtHeartbeat: Offset = Infinity;
-  /** Appends that are not answered yet, oldest first. */
-  #window: { readonly endOffset: Offset; readonly sizeBytes: number }[] = [];
-  #windowBytes = 0;
+  /** Unacknowledged appends, oldest first. */
+  #inflight: { readonly endOffset: Offset; readonly sizeBytes: number }[] = [];
+  #inflightBytes = 0;
 
   constructor(replica: ReplicaId, nextOffset: Offset, nowMs: number) {
     this.replica = replica;
     this.nextOffset = nextOffset;
-    this.heardMs = nowMs;
+    this.lastReplyMs = nowMs;
     this.caughtUpMs = nowMs;
   }
 
-  /** Whether records may go out. */
+  /** Whether the leader may send records now. */
   get hasCapacity(): boolean {
-    return !this.#isProbing && !this.isFull && this.restartsAt === null &&
-      this.#windowBytes < LIMITS.raftWindowBytesMax && this.#window.length < LIMITS.raftWindowAppendsMax;
+    return !this.#isProbing && !this.isFull && this.resetAtEnd === null &&
+      this.#inflightBytes < LIMITS.raftWindowBytesMax && this.#inflight.length < LIMITS.raftWindowAppendsMax;
   }
 
   beginHeartbeat(committedOffset: Offset): void {
-    this.hasCaughtUp = this.hasAnswered && this.matchOffset >= this.#committedAtHeartbeat;
-    if (this.hasCaughtUp) this.caughtUpMs = this.heardMs;
+    this.hasCaughtUp = this.hasReplied && this.matchOffset >= this.#committedAtHeartbeat;
+    if (this.hasCaughtUp) this.caughtUpMs = this.lastReplyMs;
     this.#committedAtHeartbeat = committedOffset;
   }
 
@@ -74,26 +81,26 @@ export class Progress {
     );
     const sizeBytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, 0);
     this.nextOffset = batches.at(-1)!.endOffset;
-    this.#window.push({ endOffset: this.nextOffset, sizeBytes });
-    this.#windowBytes += sizeBytes;
+    this.#inflight.push({ endOffset: this.nextOffset, sizeBytes });
+    this.#inflightBytes += sizeBytes;
   }
 
-  /** Whether an answer says something about the appends that are on their way now. */
+  /** Whether a reply refers to the appends now in flight, and not to those before the latest probe. */
   isCurrent(reply: AppendReply): boolean {
     return reply.round >= this.#probeRound;
   }
 
-  /** What we sent fitted, and the replica has `matchOffset` durably. */
+  /** Records that the follower accepted an append and is durable up to `matchOffset`. */
   matched(matchOffset: Offset): void {
     this.#isProbing = false;
     this.matchOffset = Math.max(this.matchOffset, matchOffset);
     this.nextOffset = Math.max(this.nextOffset, this.matchOffset);
-    while (this.#window.length > 0 && this.#window[0]!.endOffset <= this.matchOffset) {
-      this.#windowBytes -= this.#window.shift()!.sizeBytes;
+    while (this.#inflight.length > 0 && this.#inflight[0]!.endOffset <= this.matchOffset) {
+      this.#inflightBytes -= this.#inflight.shift()!.sizeBytes;
     }
   }
 
-  /** The follower's log matches ours at most up to `offset`, whatever it acknowledged earlier. */
+  /** The follower's log matches the leader's at most up to `offset`, regardless of what it acknowledged earlier. */
   rewind(offset: Offset): void {
     if (offset >= this.matchOffset) return;
     this.matchOffset = offset;
@@ -101,12 +108,12 @@ export class Progress {
     this.hasCaughtUp = false;
   }
 
-  /** Goes back to `nextOffset`, which a heartbeat of `round` will try. */
+  /** Enters the probe state at `nextOffset`, which the heartbeat of `round` will test. */
   probe(nextOffset: Offset, round: number): void {
     this.#isProbing = true;
     this.#probeRound = round;
     this.nextOffset = Math.max(nextOffset, this.matchOffset);
-    this.#window = [];
-    this.#windowBytes = 0;
+    this.#inflight = [];
+    this.#inflightBytes = 0;
   }
 }

@@ -1,6 +1,6 @@
 import { isSameReplica, type ReplicaId } from "../base/ids.ts";
 
-/** Majorities. Everything that a group decides goes through these two functions. */
+/** Quorum arithmetic. Every decision of a group goes through `isMajority` or `reachedByMajority`. */
 
 /** Whether `count` of `total` voters are more than half of them. */
 export function isMajority(count: number, total: number): boolean {

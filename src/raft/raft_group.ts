@@ -1,16 +1,17 @@
 /**
- * Raft for one partition, as one of its replicas sees it. Read it from top to bottom: what goes in, elections, the
- * follower's side, repair, the leader's side, changes of voters, what comes out. `test/raft/scripts/` shows each rule at work.
+ * The Raft state machine of one replica of a partition. As in KRaft, a term is called an epoch and a log index an
+ * offset. The sections are: input, elections, follower, repair, leader, membership changes, output.
+ * `test/raft/scripts/` demonstrates each rule.
  *
- * The group is synchronous. It knows no clock, no chance, no disk and no network: they come in as arguments. It has no log
- * of its own either: records are appended to the `RaftLog`, the leader's by the partition, a follower's by the group.
+ * The group is synchronous and deterministic: time and randomness are passed in, and it performs no I/O. It does not
+ * own the log either. On the leader the partition appends records to the `RaftLog`; on a follower the group does.
  *
- * The driver's part:
- * - After any input it calls `takeOutput()`. If there is a vote, it stores it durably, *then* sends the messages, then calls
- *   `voteStored()`. Meanwhile it gives the group no message.
- * - It calls `tick()` every 50 ms or so, and `logProgressed()` when the log's `durableOffset` has risen.
- * - It stores `isSuspect` when it changes, and takes the replica offline if an assertion fails.
- * - For each follower whose connection has room it asks `nextAppend()`, reads that part of the log, and sends `appendOf()`.
+ * The driver must:
+ * - Call `takeOutput()` after every input. If the output has a vote, persist it, *then* send the messages, then call
+ *   `voteStored()`. No message may be delivered in between.
+ * - Call `tick()` about every 50 ms, and `logProgressed()` when the log's `durableOffset` advances.
+ * - Persist `isSuspect` when it changes, and take the replica offline if an assertion fails.
+ * - For each follower whose connection has capacity, call `nextAppend()`, read that range, and send `appendOf()`.
  */
 import { assert, AssertionError } from "../base/assert.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
@@ -36,11 +37,13 @@ import { isIn, isMajority, reachedByMajority } from "./quorum.ts";
 import type { LogBatch, RaftLog, VoterSet } from "./raft_log.ts";
 import { Repair } from "./repair.ts";
 
-/** A prospective replica asks whether it would be elected; a candidate is up for election. */
+/**
+ * A prospective replica (KIP-996; etcd's pre-candidate) is running a pre-vote. A candidate is running a real election.
+ */
 export type Role = "follower" | "prospective" | "candidate" | "leader";
 
 export class RaftGroup {
-  /** Whether the operator has given up a node, so that an election no longer waits for its report. */
+  /** Whether the operator has given up on a node, so that an election no longer waits for its vote. */
   isAbandoned: (node: NodeId) => boolean = () => false;
   readonly #me: ReplicaId;
   readonly #log: RaftLog;
@@ -53,23 +56,23 @@ export class RaftGroup {
   #votedFor: ReplicaId | null;
   #leader: ReplicaId | null = null;
 
-  /** The vote has changed since the last output; the driver is storing one. */
+  /** `#hasNewVote`: the vote has changed since the last output. `#isStoring`: the driver is persisting a vote. */
   #hasNewVote = false;
   #isStoring = false;
-  /** When the last vote was given, and how long it took to store the one before it. */
+  /** When the last vote was handed to the driver, and how long the last completed vote write took. */
   #votedMs = 0;
   #storeMs = 0;
   #messages: Envelope[] = [];
 
-  /** Follower: when it begins an election, if it hears no leader before. */
-  #electionMs = 0;
-  /** Follower: when the leader was heard last. For an election timeout after it, we grant no vote. */
-  #heardMs = -Infinity;
-  /** Until then elections follow each other quickly, since the leader's process is known to have ended. */
-  #hurryUntilMs = -Infinity;
-  /** Prospective or candidate: who would vote, or has voted, for us. */
+  /** Follower: when to start an election unless a leader makes contact first. */
+  #electionDeadlineMs = 0;
+  /** Follower: the time of the last message from the leader. No vote is granted for one election timeout after it. */
+  #leaderContactMs = -Infinity;
+  /** Until this time elections use a short timeout, because the leader's process is known to have exited. */
+  #fastElectionUntilMs = -Infinity;
+  /** Prospective or candidate: the voters that granted their pre-vote or vote. */
   #votes: ReplicaId[] = [];
-  /** Those of `#votes` that may have lost records. */
+  /** The members of `#votes` that may have lost records. */
   #suspectVotes: ReplicaId[] = [];
   /** Voters whose node replied in this election that they no longer exist. */
   #replacedVoters: ReplicaId[] = [];
@@ -81,34 +84,38 @@ export class RaftGroup {
   /** See `StoredLoss`. */
   readonly #minEndOffset: Offset;
 
-  /** Follower: up to here our log is known to equal the log of this epoch's leader. Behind it may be an older leader's records. */
+  /**
+   * Follower: our log is known to match that of this epoch's leader up to this offset. Later records may be from an
+   * older leader.
+   */
   #matched: Offset;
-  /** Follower: the `matchOffset` that the leader was told last. */
-  #answered: Offset = 0;
-  /** Leader: the newest heartbeat's number. Follower: the newest that it has heard of. */
+  /** Follower: the `matchOffset` last reported to the leader. */
+  #ackedOffset: Offset = 0;
+  /** Leader: the latest heartbeat round. Follower: the latest round received. */
   #round = 0;
-  #everywhere: Offset = 0;
+  #minMatchOffset: Offset = 0;
   /** The highest `minMatchOffset` of any leader since this process started. */
-  #everywhereMax: Offset = 0;
+  #highestMinMatchOffset: Offset = 0;
 
   /** Leader: every other voter and learner. Empty in other roles. */
   followers: readonly Progress[] = [];
   #learners: readonly ReplicaId[] = [];
-  /** Leader: the end of the log when it was elected. */
+  /** Leader: the log end offset at the time of the election. */
   #electedAt: Offset = 0;
-  /** Leader: a log start that it has taken over, until a majority has it. */
+  /** Leader: the log start offset inherited from earlier leaders, until a majority has it. */
   #awaitedStart: Offset | null = null;
-  readonly #beats = new Heartbeats();
+  readonly #heartbeats = new Heartbeats();
   #transfer: { readonly to: ReplicaId; readonly untilMs: number } | null = null;
-  /** The replica that has answered in the place of a replica that is gone for good. */
-  readonly #present = new Map<NodeId, ReplicaId>();
+  /** By node: the new incarnation that replied in place of a replica that no longer exists. */
+  readonly #replacements = new Map<NodeId, ReplicaId>();
 
   constructor(me: ReplicaId, log: RaftLog, vote: StoredVote & StoredLoss, random: { uint32(): number }, nowMs: number) {
     this.#me = me;
     this.#log = log;
     this.#random = random;
     this.#nowMs = nowMs;
-    // A crash may have kept the first records of an epoch and lost the epoch itself. Then we have not voted in it.
+    // A crash may have preserved the first records of an epoch but not the stored epoch. In that case we have not voted
+    // in it.
     this.#epoch = Math.max(vote.epoch, log.epochBefore(log.endOffset));
     this.#votedFor = this.#epoch === vote.epoch ? vote.votedFor : null;
     this.#hasNewVote = this.#epoch !== vote.epoch;
@@ -135,26 +142,26 @@ export class RaftGroup {
     return this.#repair !== null;
   }
 
-  /** Before it `tick()` has nothing to do, if nothing else comes in and the log is well. */
+  /** The time before which `tick()` has nothing to do, provided that there is no other input and the log is healthy. */
   get dueMs(): number {
-    if (this.#role !== "leader") return this.#electionMs;
+    if (this.#role !== "leader") return this.#electionDeadlineMs;
     if (this.#awaitedStart !== null) return this.#nowMs;
     const { endOffset } = this.#log;
     const isSettled = this.#transfer === null &&
       this.followers.every(({ round, matchOffset }) => round === this.#round && matchOffset === endOffset);
-    return this.#beats.dueMs(isSettled ? endOffset : null);
+    return this.#heartbeats.dueMs(isSettled ? endOffset : null);
   }
 
   /**
-   * Whether we lead and know everything that is committed. An earlier leader may have committed records that we have and
-   * do not know to be committed; the first commit of our own epoch covers them. Until then clients are told nothing. An
-   * empty log has nothing to wait for. A trim that an earlier leader has begun is finished first.
+   * Whether we are the leader and our commit offset is up to date, so that clients can be served. We may hold records
+   * that an earlier leader committed without our knowledge; the first commit in our own epoch covers them. An empty log
+   * need not wait for that. A trim started by an earlier leader must also be complete.
    */
   get isReady(): boolean {
-    return this.#knowsCommits && this.#awaitedStart === null;
+    return this.#isCommitCurrent && this.#awaitedStart === null;
   }
 
-  get #knowsCommits(): boolean {
+  get #isCommitCurrent(): boolean {
     return this.#role === "leader" && (this.#electedAt === 0 || this.#log.committedOffset > this.#electedAt);
   }
 
@@ -163,31 +170,31 @@ export class RaftGroup {
     return this.isReady && this.#transfer === null;
   }
 
-  /** The newest round that a majority has answered; see `confirmLeadership()`. */
+  /** The latest heartbeat round acknowledged by a majority; see `confirmLeadership()`. */
   get confirmedRound(): number {
-    return this.#reached((follower) => follower.round, this.#round);
+    return this.#quorumValue((follower) => follower.round, this.#round);
   }
 
-  /** Leader: the largest log start that a majority has. */
+  /** Leader: the highest log start offset that a majority has reached. */
   get majorityStartOffset(): Offset {
-    return this.#reached((follower) => follower.startOffset, this.#durableStart);
+    return this.#quorumValue((follower) => follower.startOffset, this.#durableStart);
   }
 
-  /** Every replica has its log durably up to here. Zero until a new leader has heard of all. */
+  /** Every replica has the log durably up to this offset. Zero until all replicas have replied to a new leader. */
   get minMatchOffset(): Offset {
-    if (this.#role !== "leader") return this.#everywhere;
+    if (this.#role !== "leader") return this.#minMatchOffset;
     return this.followers.reduce((least, { matchOffset }) => Math.min(least, matchOffset), this.#log.durableOffset);
   }
 
-  /** The replica that has answered from `node` in the place of one that is gone for good. */
-  presentOn(node: NodeId): ReplicaId | null {
-    return this.#present.get(node) ?? null;
+  /** The new incarnation that replied from `node` in place of a replica that no longer exists, if any. */
+  replacementOn(node: NodeId): ReplicaId | null {
+    return this.#replacements.get(node) ?? null;
   }
 
-  // ---- What goes in ----
+  // ---- Input ----
 
   receive(from: ReplicaId, message: RaftMessage, nowMs: number): void {
-    assert(!this.#isStoring, "A message must wait until the vote is stored");
+    assert(!this.#isStoring, "A message was delivered while a vote is being persisted");
     this.#nowMs = nowMs;
     switch (message.kind) {
       case "AppendEntries":
@@ -203,7 +210,7 @@ export class RaftGroup {
       case "TimeoutNow":
         return this.#onTimeoutNow(from, message);
       case "Present":
-        return this.#onPresent(from);
+        return this.#onReplicaReplaced(from);
       case "SuspectVote":
         return this.#onVoteReply(from, { ...message, kind: "VoteReply", isGranted: true }, true);
       case "RepairRequest":
@@ -217,54 +224,57 @@ export class RaftGroup {
     this.#nowMs = nowMs;
     if (this.#isStoring) return;
     if (this.#role === "leader") this.#tickLeader();
-    else if (nowMs >= this.#electionMs) this.#becomePreCandidate();
+    else if (nowMs >= this.#electionDeadlineMs) this.#becomePreCandidate();
   }
 
-  /** The log's `durableOffset` has risen. */
+  /** Called when the log's `durableOffset` has advanced. */
   logProgressed(): void {
     if (this.#isStoring) return;
-    if (this.#role === "leader") this.#commit();
-    else if (this.#leader !== null && Math.min(this.#matched, this.#log.durableOffset) > this.#answered) {
-      this.#answer(this.#leader);
+    if (this.#role === "leader") this.#maybeCommit();
+    else if (this.#leader !== null && Math.min(this.#matched, this.#log.durableOffset) > this.#ackedOffset) {
+      this.#acknowledge(this.#leader);
     }
   }
 
-  /** The vote of the last output is durable, and its messages are sent. */
+  /** Called when the vote of the last output is durable and its messages have been sent. */
   voteStored(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#isStoring = false;
     this.#storeMs = nowMs - this.#votedMs;
-    // The others need as long to store theirs: a candidate that asks again before that ends an election that is being
+    // The other voters need about as long to persist their votes. Retrying sooner would abort an election that is being
     // won.
     if (this.#inFastElection && this.#votedFor !== null) this.#resetElectionTimer();
     if (this.#role === "candidate") this.#countVote(this.#me, this.isSuspect);
     this.logProgressed();
   }
 
-  /** Begins an election without waiting; for a new partition, whose first replica need not wait for a silent leader. */
+  /** Starts an election immediately. The first replica of a new partition uses this to skip the election timeout. */
   campaign(nowMs: number): void {
     this.#nowMs = nowMs;
     if (this.#role !== "leader" && !this.#isStoring) this.#becomePreCandidate();
   }
 
   /**
-   * The process on `node` has ended: its connections have closed and the operating system refuses new ones. If it led us,
-   * the voters ask for votes at once, one after another. This only saves time: safety never rests on it.
+   * Called when the process on `node` has exited: its connections have closed and new ones are refused. If it was the
+   * leader, the voters campaign without waiting for the election timeout, staggered in voter order. This is only an
+   * optimization; safety never depends on it.
    */
   nodeStopped(node: NodeId, nowMs: number): void {
     this.#nowMs = nowMs;
     if (this.#role === "leader" || this.#leader?.node !== node) return;
     this.#leader = null;
-    this.#heardMs = -Infinity;
-    this.#hurryUntilMs = nowMs + LIMITS.raftElectionMs;
-    const turn = this.#log.voters.filter((voter) => voter.node !== node).findIndex((voter) => this.#isMe(voter));
-    this.#electionMs = nowMs + turn * LIMITS.raftElectionStaggerMs;
-    if (turn === 0 && !this.#isStoring) this.#becomePreCandidate();
+    this.#leaderContactMs = -Infinity;
+    this.#fastElectionUntilMs = nowMs + LIMITS.raftElectionMs;
+    const rank = this.#log.voters.filter((voter) => voter.node !== node).findIndex((voter) => this.#isMe(voter));
+    this.#electionDeadlineMs = nowMs + rank * LIMITS.raftElectionStaggerMs;
+    if (rank === 0 && !this.#isStoring) this.#becomePreCandidate();
   }
 
   // ---- Elections ----
 
-  /** Pre-vote: changes nothing, so that a replica that cannot win does not disturb those that work. */
+  /**
+   * Starts a pre-vote. It changes no persistent state, so a replica that cannot win does not disrupt a healthy group.
+   */
   #becomePreCandidate(): void {
     this.#resetElectionTimer();
     if (!this.#mayCampaign) return;
@@ -291,7 +301,7 @@ export class RaftGroup {
     return !this.isSuspect || endOffset >= this.#minEndOffset;
   }
 
-  /** The epoch and our own vote are stored before anybody hears of them. Our vote counts from then on. */
+  /** The new epoch and our own vote are persisted before any request is sent. Our vote counts only from then on. */
   #becomeCandidate(isTransfer: boolean): void {
     this.#resetElectionTimer();
     this.#role = "candidate";
@@ -318,9 +328,10 @@ export class RaftGroup {
     const isUpToDate = isLogUpToDate && this.#coversMinEndOffset(request.endOffset);
     this.#rejectedStaleCandidate ||= !isLogUpToDate;
     const hasLeader = !request.isTransfer &&
-      (this.#role === "leader" || this.#nowMs - this.#heardMs < LIMITS.raftElectionMs);
+      (this.#role === "leader" || this.#nowMs - this.#leaderContactMs < LIMITS.raftElectionMs);
     let isGranted = isUpToDate && !hasLeader && request.epoch > this.#epoch;
-    // Two that ask at the same time would each vote for itself. If their logs are equal, only the first of the voters stands.
+    // Avoid a split vote between simultaneous pre-candidates: if their logs are equal, only the one earlier in the
+    // voter set proceeds.
     const isEqual = request.lastEpoch === lastEpoch && request.endOffset === endOffset;
     if (this.#inFastElection && this.#role === "prospective" && isEqual && this.#comesBefore(from)) isGranted = false;
     if (!request.isPreVote) {
@@ -358,8 +369,8 @@ export class RaftGroup {
     if (isForThisElection) this.#countVote(from, isSuspect);
   }
 
-  #onPresent(from: ReplicaId): void {
-    if (this.followers.some(({ replica }) => replica.node === from.node)) this.#present.set(from.node, from);
+  #onReplicaReplaced(from: ReplicaId): void {
+    if (this.followers.some(({ replica }) => replica.node === from.node)) this.#replacements.set(from.node, from);
     const replaced = this.#log.voters.find((voter) => voter.node === from.node && !isSameReplica(voter, from));
     if (replaced === undefined || (this.#role !== "prospective" && this.#role !== "candidate")) return;
     if (!isIn(this.#replacedVoters, replaced)) this.#replacedVoters.push(replaced);
@@ -396,50 +407,50 @@ export class RaftGroup {
     if (isFromLeader && this.#isVoter(this.#me) && this.#log.health === "good") this.#becomeCandidate(true);
   }
 
-  /** Another random wait each time, so that two candidates do not meet again and again. */
+  /** Picks a new random timeout each time, so that split votes do not repeat. */
   #resetElectionTimer(): void {
-    // A replica with damaged records leads only if no other replica does.
-    const patientMs = LIMITS.raftElectionMs * (this.#log.health === "good" ? 1 : 5);
-    const waitMs = this.#inFastElection ? Math.max(LIMITS.raftRetryMs, 2 * this.#storeMs) : patientMs;
-    this.#electionMs = this.#nowMs + waitMs + this.#random.uint32() % waitMs;
+    // A replica with an unhealthy log waits longer, so that it becomes leader only if no other replica does.
+    const timeoutMs = LIMITS.raftElectionMs * (this.#log.health === "good" ? 1 : 5);
+    const waitMs = this.#inFastElection ? Math.max(LIMITS.raftRetryMs, 2 * this.#storeMs) : timeoutMs;
+    this.#electionDeadlineMs = this.#nowMs + waitMs + this.#random.uint32() % waitMs;
   }
 
   get #inFastElection(): boolean {
-    return this.#nowMs < this.#hurryUntilMs;
+    return this.#nowMs < this.#fastElectionUntilMs;
   }
 
   #enterEpoch(epoch: Epoch, votedFor: ReplicaId | null): void {
-    assert(epoch > this.#epoch, () => `Epoch ${epoch} does not follow ${this.#epoch}`);
+    assert(epoch > this.#epoch, () => `New epoch ${epoch} must be greater than the current epoch ${this.#epoch}`);
     this.#epoch = epoch;
     this.#votedFor = votedFor;
     this.#hasNewVote = true;
     this.#round = 0;
-    this.#answered = 0;
+    this.#ackedOffset = 0;
     if (this.#repair !== null) this.#repair.target = null;
-    // All leaders to come have what is committed. Records behind it must be compared with this leader's log.
+    // Every future leader has the committed records. Later records must be checked against the new leader's log.
     this.#matched = this.#log.committedOffset;
   }
 
-  /** Follows `leader`, or waits for one, in an epoch that is not below ours. */
+  /** Becomes a follower in `epoch`, which is at least the current epoch. `leader` is null if it is not known yet. */
   #becomeFollower(epoch: Epoch, leader: ReplicaId | null): void {
     if (epoch > this.#epoch) this.#enterEpoch(epoch, null);
     if (this.#role === "leader") {
       this.#resetElectionTimer();
       this.followers = [];
       this.#transfer = null;
-      this.#present.clear();
+      this.#replacements.clear();
     }
     this.#role = "follower";
     this.#leader = leader;
   }
 
-  // ---- The follower's side ----
+  // ---- Follower ----
 
-  /** Takes `from` for the leader of `epoch`, unless the epoch is over. */
-  #hear(from: ReplicaId, epoch: Epoch): boolean {
+  /** Accepts `from` as the leader of `epoch`. Returns false if the epoch is stale. */
+  #acceptLeader(from: ReplicaId, epoch: Epoch): boolean {
     if (epoch < this.#epoch) {
-      // The reply's epoch tells an old leader to step down. It takes nothing else from it.
-      this.#send(from, this.#replyWith(0, null));
+      // The reply's epoch makes the stale leader step down. It ignores the other fields.
+      this.#send(from, this.#buildReply(0, null));
       return false;
     }
     assert(epoch > this.#epoch || this.#role !== "leader", () => `Epoch ${epoch} has two leaders`);
@@ -449,39 +460,39 @@ export class RaftGroup {
     );
     this.#becomeFollower(epoch, from);
     this.#rejectedStaleCandidate = false;
-    this.#heardMs = this.#nowMs;
-    this.#hurryUntilMs = -Infinity;
+    this.#leaderContactMs = this.#nowMs;
+    this.#fastElectionUntilMs = -Infinity;
     this.#resetElectionTimer();
     return true;
   }
 
   #onAppendEntries(from: ReplicaId, message: AppendEntries): void {
-    if (!this.#hear(from, message.epoch)) return;
+    if (!this.#acceptLeader(from, message.epoch)) return;
     const { prevOffset, prevEpoch, batches, commitOffset, startOffset } = message;
     this.#round = Math.max(this.#round, message.round);
-    this.#everywhere = message.minMatchOffset;
-    this.#everywhereMax = Math.max(this.#everywhereMax, this.#everywhere);
+    this.#minMatchOffset = message.minMatchOffset;
+    this.#highestMinMatchOffset = Math.max(this.#highestMinMatchOffset, this.#minMatchOffset);
     assert(prevEpoch <= message.epoch, () => `The leader of epoch ${message.epoch} has records of epoch ${prevEpoch}`);
     // We acknowledged more than we have: our files were replaced by an older copy.
     if (message.minMatchOffset > this.#log.endOffset) this.#suspectLoss();
     this.#findRepairTarget(from, prevOffset);
     if (message.epoch !== this.#epoch) return;
     const diverging = this.#divergenceFrom(prevOffset, prevEpoch);
-    if (diverging !== null) return this.#send(from, this.#replyWith(0, diverging));
+    if (diverging !== null) return this.#send(from, this.#buildReply(0, diverging));
 
-    const equalTo = this.#takeBatches(prevOffset, batches);
-    this.#beats.recordEndOffset(equalTo, this.#nowMs);
-    this.#electionMs += this.#beats.graceMs;
-    this.#matched = Math.max(this.#matched, equalTo);
-    // Never by our own end: behind `matched` there may be uncommitted records.
+    const matchedTo = this.#appendBatches(prevOffset, batches);
+    this.#heartbeats.recordEndOffset(matchedTo, this.#nowMs);
+    this.#electionDeadlineMs += this.#heartbeats.graceMs;
+    this.#matched = Math.max(this.#matched, matchedTo);
+    // Cap at `#matched`, not at our log end offset: records after it may differ from the leader's.
     const committed = Math.min(commitOffset, this.#matched);
     if (committed > this.#log.committedOffset) this.#log.commitTo(committed);
     if (startOffset > this.#log.trimmedTo) this.#log.trimTo(startOffset);
-    // New records are answered when they are durable, by `logProgressed()`.
-    if (batches.length === 0 || equalTo <= this.#log.durableOffset) this.#answer(from);
+    // New records are acknowledged by `logProgressed()` once they are durable.
+    if (batches.length === 0 || matchedTo <= this.#log.durableOffset) this.#acknowledge(from);
   }
 
-  /** Null: our log equals the leader's up to `prevOffset`. Else where the leader should try next. */
+  /** Returns null if our log matches the leader's up to `prevOffset`, otherwise a hint for the leader's next probe. */
   #divergenceFrom(prevOffset: Offset, prevEpoch: Epoch): AppendReply["diverging"] {
     const log = this.#log;
     const { committedOffset } = log;
@@ -504,12 +515,13 @@ export class RaftGroup {
   }
 
   /**
-   * Skips the batches that we have. At the first that differs, cuts our log and appends the rest: a late, shorter message
-   * cuts nothing. Returns up to where our log then equals the leader's.
+   * Skips the batches that the log already has. At the first conflict, truncates the log and appends the rest, so a
+   * delayed, shorter message never truncates anything. Returns the offset up to which our log then matches the
+   * leader's.
    */
-  #takeBatches(prevOffset: Offset, batches: readonly LogBatch[]): Offset {
+  #appendBatches(prevOffset: Offset, batches: readonly LogBatch[]): Offset {
     const log = this.#log;
-    let equalTo = prevOffset;
+    let matchedTo = prevOffset;
     for (const [at, batch] of batches.entries()) {
       const { baseOffset, endOffset, leaderEpoch } = batch;
       assert(
@@ -517,22 +529,23 @@ export class RaftGroup {
         () => `The leader of epoch ${this.#epoch} sent a batch of epoch ${leaderEpoch}`,
       );
       if (this.#hasBatch(batch)) {
-        equalTo = endOffset;
+        matchedTo = endOffset;
         continue;
       }
       if (baseOffset < log.endOffset) {
-        // Compaction on the leader may have joined batches: we have the first part of this one, and ask for the rest.
+        // Compaction on the leader may have merged batches. We have the first part of this one; the leader must send
+        // the rest.
         if (endOffset > log.endOffset && log.epochBefore(log.endOffset) === leaderEpoch) return log.endOffset;
         assert(
           baseOffset >= log.committedOffset,
-          () => `The leader replaces offset ${baseOffset}, which is committed up to ${log.committedOffset}`,
+          () => `The leader would overwrite offset ${baseOffset}, below the commit offset ${log.committedOffset}`,
         );
         log.truncateFrom(baseOffset);
       }
       log.append(batches.slice(at));
       return log.endOffset;
     }
-    return equalTo;
+    return matchedTo;
   }
 
   #hasBatch({ endOffset, leaderEpoch }: LogBatch): boolean {
@@ -541,35 +554,36 @@ export class RaftGroup {
   }
 
   #onInstallSnapshot(from: ReplicaId, { epoch, round, snapshot, onlyAtEnd }: InstallSnapshot): void {
-    if (!this.#hear(from, epoch)) return;
+    if (!this.#acceptLeader(from, epoch)) return;
     const log = this.#log;
     const { startOffset } = snapshot;
     this.#round = Math.max(this.#round, round);
     this.#findRepairTarget(from, startOffset);
     if (epoch !== this.#epoch) return;
     if (onlyAtEnd !== null) {
-      // The order names our end, so that a late copy cannot empty a follower that has gone on.
+      // The message names our log end offset, so a delayed duplicate cannot empty a log that has advanced since.
       if (onlyAtEnd === log.endOffset && !this.#isVoter(this.#me)) {
         log.resetTo(snapshot);
         this.#matched = startOffset;
       }
     } else if (startOffset > log.committedOffset) {
-      // If we have the record before the new start, what follows it may be good: later appends will tell.
+      // If we have the record before the snapshot's offset, keep the log. Later appends will verify the records after
+      // it.
       const isEqual = startOffset <= log.endOffset && log.epochBefore(startOffset) === snapshot.epoch;
       if (isEqual) log.commitTo(startOffset);
       else log.resetTo(snapshot);
       this.#matched = Math.max(this.#matched, startOffset);
     }
-    this.#answer(from);
+    this.#acknowledge(from);
   }
 
-  #answer(leader: ReplicaId): void {
-    this.#answered = Math.min(this.#matched, this.#log.durableOffset);
+  #acknowledge(leader: ReplicaId): void {
+    this.#ackedOffset = Math.min(this.#matched, this.#log.durableOffset);
     this.#finishRepair();
-    this.#send(leader, this.#replyWith(this.#answered, null));
+    this.#send(leader, this.#buildReply(this.#ackedOffset, null));
   }
 
-  #replyWith(matchOffset: Offset, diverging: AppendReply["diverging"]): AppendReply {
+  #buildReply(matchOffset: Offset, diverging: AppendReply["diverging"]): AppendReply {
     const { endOffset, isFull } = this.#log;
     const [startOffset, round] = [this.#durableStart, this.#round];
     return { kind: "AppendReply", epoch: this.#epoch, matchOffset, endOffset, startOffset, round, isFull, diverging };
@@ -613,7 +627,7 @@ export class RaftGroup {
     if (Math.min(this.#matched, this.#log.durableOffset) >= target) this.#repair = null;
   }
 
-  // ---- The leader's side ----
+  // ---- Leader ----
 
   #becomeLeader(): void {
     const log = this.#log;
@@ -629,9 +643,10 @@ export class RaftGroup {
     this.#electedAt = log.endOffset;
     this.#awaitedStart = null;
     this.#updateFollowers();
-    // Records of earlier epochs are committed only through one of our own. An empty log has none, and stays empty.
+    // Records of earlier epochs are committed only through a record of the current epoch. An empty log has none and
+    // stays empty.
     if (this.#electedAt > 0) log.appendLeaderChange(this.#epoch, this.#me);
-    this.#beginRound();
+    this.#broadcastHeartbeat();
   }
 
   #updateFollowers(): void {
@@ -642,19 +657,19 @@ export class RaftGroup {
   }
 
   #tickLeader(): void {
-    const heardMs = this.#reached((follower) => follower.heardMs, this.#nowMs);
-    if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) {
+    const quorumContactMs = this.#quorumValue((follower) => follower.lastReplyMs, this.#nowMs);
+    if (this.#nowMs - quorumContactMs >= LIMITS.raftElectionMs + this.#heartbeats.graceMs) {
       return this.#becomeFollower(this.#epoch, null);
     }
     if (this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs) this.#transfer = null;
     if (this.#log.health !== "good") this.transferLeadership(this.#nowMs);
-    // With a failed log we say nothing more, so that the others elect a leader.
-    if (this.#nowMs >= this.dueMs && this.#log.health !== "failed") this.#beginRound();
+    // A leader with a failed log stops sending heartbeats, so that the others elect a new leader.
+    if (this.#nowMs >= this.dueMs && this.#log.health !== "failed") this.#broadcastHeartbeat();
   }
 
-  #beginRound(): void {
-    this.#beats.recordEndOffset(this.#log.endOffset, this.#nowMs);
-    this.#beats.begin(this.#nowMs);
+  #broadcastHeartbeat(): void {
+    this.#heartbeats.recordEndOffset(this.#log.endOffset, this.#nowMs);
+    this.#heartbeats.recordSent(this.#nowMs);
     this.#round += 1;
     for (const follower of this.followers) {
       follower.beginHeartbeat(this.#log.committedOffset);
@@ -663,10 +678,10 @@ export class RaftGroup {
     this.#finishTransfer();
   }
 
-  /** It also tries `nextOffset`: if appends were lost, the answer says so. */
+  /** A heartbeat also probes `nextOffset`, so the reply reveals lost appends. */
   #sendHeartbeat(follower: Progress): void {
     const { startOffset } = this.#log;
-    if (follower.nextOffset >= startOffset && follower.restartsAt === null) {
+    if (follower.nextOffset >= startOffset && follower.resetAtEnd === null) {
       return this.#send(follower.replica, this.#entriesFor(follower, []));
     }
     this.#send(follower.replica, {
@@ -674,16 +689,16 @@ export class RaftGroup {
       epoch: this.#epoch,
       round: this.#round,
       snapshot: this.#log.takeSnapshot(),
-      onlyAtEnd: follower.restartsAt,
+      onlyAtEnd: follower.resetAtEnd,
     });
   }
 
-  #entriesFor({ replica, nextOffset, hasAnswered }: Progress, batches: readonly LogBatch[]): AppendEntries {
+  #entriesFor({ replica, nextOffset, hasReplied }: Progress, batches: readonly LogBatch[]): AppendEntries {
     const { committedOffset, trimsTo } = this.#log;
     const { minMatchOffset } = this;
-    this.#everywhereMax = Math.max(this.#everywhereMax, minMatchOffset);
-    // Lets a voter notice that it was restored from an old copy, also if an earlier leader saw it last.
-    const isFirstContact = !hasAnswered && this.#isVoter(replica);
+    this.#highestMinMatchOffset = Math.max(this.#highestMinMatchOffset, minMatchOffset);
+    // Lets a voter detect that it was restored from an old copy, even if its last contact was with an earlier leader.
+    const isFirstContact = !hasReplied && this.#isVoter(replica);
     return {
       kind: "AppendEntries",
       epoch: this.#epoch,
@@ -692,12 +707,12 @@ export class RaftGroup {
       batches,
       commitOffset: committedOffset,
       startOffset: trimsTo,
-      minMatchOffset: isFirstContact ? this.#everywhereMax : minMatchOffset,
+      minMatchOffset: isFirstContact ? this.#highestMinMatchOffset : minMatchOffset,
       round: this.#round,
     };
   }
 
-  /** What a connection with room should read for this follower; null: nothing now. */
+  /** The range to read next for this follower, or null if there is nothing to send now. */
   nextAppend(to: ReplicaId): AppendRange | null {
     const follower = this.#followerOf(to);
     if (follower === null || !follower.hasCapacity) return null;
@@ -709,7 +724,7 @@ export class RaftGroup {
     return { to: follower.replica, epoch: this.#epoch, from, upTo, maxBytes: LIMITS.raftAppendBytesMax };
   }
 
-  /** The message for what was read; null: too late, the follower needs something else by now. */
+  /** Builds the message for the batches that were read. Returns null if the range became stale during the read. */
   appendOf(range: AppendRange, batches: readonly LogBatch[]): AppendEntries | null {
     const follower = range.epoch === this.#epoch ? this.#followerOf(range.to) : null;
     if (follower === null || !follower.hasCapacity || follower.nextOffset !== range.from) return null;
@@ -723,16 +738,16 @@ export class RaftGroup {
     const follower = this.#followerOf(from);
     if (follower === null || reply.epoch < this.#epoch) return;
     if (reply.epoch > this.#epoch) return this.#becomeFollower(reply.epoch, null);
-    follower.heardMs = this.#nowMs;
+    follower.lastReplyMs = this.#nowMs;
     follower.round = Math.max(follower.round, reply.round);
     if (!follower.isCurrent(reply)) return;
     follower.startOffset = Math.max(follower.startOffset, reply.startOffset);
     follower.isFull = reply.isFull;
-    if (this.#mustRestart(follower, reply)) return;
+    if (this.#checkLearnerReset(follower, reply)) return;
     if (reply.diverging !== null) {
       const { epoch, endOffset } = reply.diverging;
       const end = this.#log.endOfEpoch(epoch);
-      // Null: our log begins behind the last record that both have, so the follower gets a snapshot.
+      // If `end` is null, our log starts after the last common record, so the follower gets a snapshot.
       const commonOffset = end === null ? 0 : Math.min(endOffset, end.endOffset);
       follower.rewind(commonOffset);
       follower.probe(commonOffset, ++this.#round);
@@ -744,42 +759,44 @@ export class RaftGroup {
         `Node ${from.node} acknowledges offset ${reply.matchOffset}, but the leader's log ends at ${this.#log.endOffset}`,
     );
     follower.matched(reply.matchOffset);
-    this.#commit();
+    this.#maybeCommit();
     this.#finishTransfer();
   }
 
   /**
-   * A learner may have records whose tombstones are gone here: it would keep what was deleted. So a learner that is behind
-   * the last dropped tombstone when we first hear of it begins again from our log start.
+   * A learner may have records whose tombstones the leader has already dropped, and would keep the deleted values
+   * forever. So a learner that is behind the last dropped tombstone at its first reply must reset its log to our log
+   * start offset. Returns true if the reply needs no further processing.
    */
-  #mustRestart(follower: Progress, { endOffset }: AppendReply): boolean {
-    const isFirstAnswer = !follower.hasAnswered;
-    // As long as its removal can be taken back, it may be needed as it is.
-    const wasVoter = isFirstAnswer && isIn(this.#log.votersAt(this.#log.committedOffset), follower.replica);
+  #checkLearnerReset(follower: Progress, { endOffset }: AppendReply): boolean {
+    const isFirstReply = !follower.hasReplied;
+    // A removed voter must keep its log while the removal is uncommitted and can still be rolled back.
+    const wasVoter = isFirstReply && isIn(this.#log.votersAt(this.#log.committedOffset), follower.replica);
     if (wasVoter && !this.#isVoter(follower.replica)) return true;
-    follower.hasAnswered = true;
-    if (this.#isVoter(follower.replica) || (!isFirstAnswer && follower.restartsAt === null)) return false;
+    follower.hasReplied = true;
+    if (this.#isVoter(follower.replica) || (!isFirstReply && follower.resetAtEnd === null)) return false;
     const { startOffset, tombstonesDroppedTo } = this.#log;
-    const mustRestart = endOffset > startOffset && endOffset < tombstonesDroppedTo;
-    if (mustRestart && follower.restartsAt === endOffset) return true;
-    follower.restartsAt = mustRestart ? endOffset : null;
-    if (!mustRestart && isFirstAnswer) return false;
+    const mustReset = endOffset > startOffset && endOffset < tombstonesDroppedTo;
+    if (mustReset && follower.resetAtEnd === endOffset) return true;
+    follower.resetAtEnd = mustReset ? endOffset : null;
+    if (!mustReset && isFirstReply) return false;
     follower.probe(startOffset, ++this.#round);
     this.#sendHeartbeat(follower);
     return true;
   }
 
-  /** Commits what a majority has durably, if its last record is of our own epoch. */
-  #commit(): void {
+  /** Commits the offset that a majority has durably, provided that the record before it is from the current epoch. */
+  #maybeCommit(): void {
     const log = this.#log;
     if (this.#awaitedStart !== null) this.#awaitStart(this.#awaitedStart);
     if (log.committedOffset === log.endOffset || this.#mayForgetVoters) return;
-    const offset = this.#reached((follower) => follower.matchOffset, log.durableOffset);
+    const offset = this.#quorumValue((follower) => follower.matchOffset, log.durableOffset);
     if (offset <= log.committedOffset || log.epochBefore(offset) !== this.#epoch) return;
-    const isFirst = !this.#knowsCommits;
+    const isFirst = !this.#isCommitCurrent;
     log.commitTo(offset);
-    if (isFirst && this.#knowsCommits) {
-      // An earlier leader may have answered a trim that we have not seen. A majority has it, and we have heard of one.
+    if (isFirst && this.#isCommitCurrent) {
+      // An earlier leader may have acknowledged a trim that we have not seen. A majority has it, so at least one of the
+      // followers that replied has reported it.
       const start = Math.max(...this.followers.map(({ startOffset }) => startOffset));
       if (start > log.trimmedTo) log.trimTo(start);
       this.#awaitStart(log.trimsTo);
@@ -789,13 +806,16 @@ export class RaftGroup {
     this.#becomeFollower(this.#epoch, null);
   }
 
-  /** Clients may see a log start only when a majority has it: else the next leader could show the records again. */
+  /**
+   * Clients may see a log start offset only once a majority has it. Otherwise the next leader could expose the records
+   * again.
+   */
   #awaitStart(start: Offset): void {
     this.#awaitedStart = this.majorityStartOffset < start ? start : null;
   }
 
   /** The value that a majority of the voters has reached; `own` is our value, which counts only if we are a voter. */
-  #reached(valueOf: (follower: Progress) => number, own: number): number {
+  #quorumValue(valueOf: (follower: Progress) => number, own: number): number {
     return reachedByMajority(this.#log.voters.map((voter) => {
       if (this.#isMe(voter)) return own;
       const follower = this.#followerOf(voter);
@@ -804,19 +824,23 @@ export class RaftGroup {
   }
 
   /**
-   * Asks all whether we still lead. When `confirmedRound` has reached the number that this returns, no other replica
-   * led when it was called: `highWatermark` of that moment, or a later one, is the newest there was.
+   * Starts a heartbeat round to confirm leadership (ReadIndex) and returns its number. Once `confirmedRound` reaches
+   * that number, no other replica was leader at the time of the call, so the high watermark from then on is not stale.
    */
   confirmLeadership(nowMs: number): number {
     this.#nowMs = nowMs;
     if (this.#role !== "leader") return this.#round;
-    // The next heartbeat stays due: there a leader that hears nobody steps down, however often it is asked.
+    // Do not postpone the regular heartbeat. Its tick checks the quorum, so an isolated leader steps down even under
+    // constant reads.
     this.#round += 1;
     if (this.#log.health !== "failed") this.followers.forEach((follower) => this.#sendHeartbeat(follower));
     return this.#round;
   }
 
-  /** Hands leadership to `to` once it has everything. Takes no records until then. False: we do not lead, or `to` cannot. */
+  /**
+   * Transfers leadership to `to` once it has the entire log, and rejects appends until then. Returns false if we are
+   * not the leader or `to` is not another voter.
+   */
   transferTo(to: ReplicaId, nowMs: number): boolean {
     this.#nowMs = nowMs;
     if (this.#followerOf(to) === null || !this.#isVoter(to)) return false;
@@ -825,7 +849,7 @@ export class RaftGroup {
     return true;
   }
 
-  /** Whether `to` could lead within a moment: it takes records, and has had all that was committed. */
+  /** Whether `to` could take over promptly: it has caught up, and its disk is not full. */
   canTransferTo(to: ReplicaId): boolean {
     const follower = this.#isVoter(to) && this.#transfer === null ? this.#followerOf(to) : null;
     return follower !== null && follower.hasCaughtUp && !follower.isFull;
@@ -837,30 +861,39 @@ export class RaftGroup {
     this.#send(follower.replica, { kind: "TimeoutNow", epoch: this.#epoch });
   }
 
-  /** Hands leadership to the voter that has most, of equals to the one heard last. To be called until we lead no longer. */
+  /**
+   * Transfers leadership to the most up-to-date voter; ties go to the most recent reply. Call it repeatedly until we
+   * are no longer leader.
+   */
   transferLeadership(nowMs: number): void {
     this.#nowMs = nowMs;
     if (this.#role !== "leader" || this.#transfer !== null) return;
     const [best] = this.followers.filter(({ replica }) => this.#isVoter(replica))
-      .sort((one, other) => other.matchOffset - one.matchOffset || other.heardMs - one.heardMs);
+      .sort((one, other) => other.matchOffset - one.matchOffset || other.lastReplyMs - one.lastReplyMs);
     if (best !== undefined) this.transferTo(best.replica, nowMs);
   }
 
-  // ---- Changes of voters ----
+  // ---- Membership changes ----
 
-  /** Replicas that get the log and count in no majority. The leader feeds them; other roles remember them. */
+  /**
+   * Sets the learners, which receive the log but do not count toward a quorum. Other roles keep the list until they
+   * become leader.
+   */
   setLearners(learners: readonly ReplicaId[], nowMs: number): void {
     this.#nowMs = nowMs;
     this.#learners = learners;
     if (this.#role !== "leader") return;
     this.#updateFollowers();
-    this.#beginRound();
+    this.#broadcastHeartbeat();
   }
 
   /**
-   * Appends a new voter set, which is in force at once, and returns the log's end behind it. Null: not now; ask again. One
-   * change at a time, and the first only after a commit in our own epoch: else two leaders in turn could make sets whose
-   * majorities have no replica in common. For the same reason one voter comes or goes at a time, except from a single voter.
+   * Appends a new voter set, which takes effect immediately, and returns the log end offset after it. Returns null if
+   * the caller must retry later.
+   *
+   * Only one change may be pending, and the first needs a commit in the current epoch. Otherwise two successive leaders
+   * could create sets with disjoint majorities. For the same reason a change adds or removes only one voter, unless the
+   * group has a single voter.
    */
   changeVoters(next: VoterSet): Offset | null {
     const log = this.#log;
@@ -868,7 +901,7 @@ export class RaftGroup {
     if (this.#role !== "leader" || this.#transfer !== null || log.votersOffset > committedOffset) return null;
     if (log.health === "failed") return null;
     if (log.epochBefore(committedOffset) !== this.#epoch) {
-      // The leader of an empty log has appended nothing that could be committed.
+      // The leader of an empty log has not appended a record yet, so it needs one to commit.
       if (log.endOffset === 0) log.appendLeaderChange(this.#epoch, this.#me);
       return null;
     }
@@ -876,7 +909,7 @@ export class RaftGroup {
     const removed = voters.length + added.length - next.length;
     assert(
       next.length > 0 && (voters.length === 1 || added.length + removed <= 1),
-      "One voter comes or goes at a time",
+      "A membership change must add or remove at most one voter",
     );
     if (added.some((replica) => this.#followerOf(replica)?.hasCaughtUp !== true)) return null;
     log.appendVoters(this.#epoch, next);
@@ -885,8 +918,9 @@ export class RaftGroup {
   }
 
   /**
-   * The newest voter set is not durable here, and without it we would be the only voter. After a power loss we would elect
-   * ourselves alone and miss what the others have committed. So until it is durable it is not sent, and nothing is committed.
+   * Whether the latest voter set is not yet durable here, and we would be the sole voter without it. After a power loss
+   * we would then elect ourselves and miss what the others had committed. So until the set is durable, it is not sent
+   * and nothing is committed.
    */
   get #mayForgetVoters(): boolean {
     const log = this.#log;
@@ -894,7 +928,7 @@ export class RaftGroup {
     return log.votersOffset > log.durableOffset && log.votersAt(log.durableOffset).length === 1;
   }
 
-  /** A power loss soon after a reset brings back the old log, with an earlier start. */
+  /** A power loss shortly after a reset restores the old log, which has a lower start offset. */
   get #durableStart(): Offset {
     const { startOffset, trimmedTo, durableOffset } = this.#log;
     return durableOffset < startOffset ? 0 : trimmedTo;
@@ -912,7 +946,7 @@ export class RaftGroup {
     return this.followers.find((follower) => isSameReplica(follower.replica, replica)) ?? null;
   }
 
-  // ---- What comes out ----
+  // ---- Output ----
 
   #send(to: ReplicaId, message: RaftMessage): void {
     this.#messages.push({ to, message });
@@ -937,7 +971,7 @@ export class RaftGroup {
       const offsets = { startOffset, committedOffset, durableOffset, matched: this.#matched, endOffset };
       throw new AssertionError(`Log offsets are out of order: ${JSON.stringify(offsets)}`);
     }
-    assert(this.#role !== "leader" || !this.isSuspect, "A suspect replica is the leader");
-    assert(this.#role === "leader" || this.followers.length === 0, "A replica that does not lead tracks followers");
+    assert(this.#role !== "leader" || !this.isSuspect, "The leader must not be suspect");
+    assert(this.#role === "leader" || this.followers.length === 0, "Only the leader may track followers");
   }
 }

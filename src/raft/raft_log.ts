@@ -1,9 +1,9 @@
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 
-/** The replicas that count in a majority. */
+/** The replicas that count toward a quorum. */
 export type VoterSet = readonly ReplicaId[];
 
-/** What Raft reads of a record batch; a `RecordBatch` has all of it. */
+/** The fields of a `RecordBatch` that Raft uses. */
 export interface LogBatch {
   readonly baseOffset: Offset;
   /** One past the last record. */
@@ -12,69 +12,85 @@ export interface LogBatch {
   readonly sizeBytes: number;
 }
 
-/** What a log needs to begin at a later offset. The log adds what else it keeps about the records before that offset. */
+/**
+ * The state that a log needs to start at a later offset. Implementations add their own state about the earlier records.
+ */
 export interface LogSnapshot {
-  /** A batch begins here. */
+  /** Always a batch boundary. */
   readonly startOffset: Offset;
   /** Epoch of the record before `startOffset`. */
   readonly epoch: Epoch;
 }
 
-/** `damaged`: some records cannot be read. `failed`: the log takes no more writes. Such a replica votes and should not lead. */
+/**
+ * `damaged`: some records cannot be read. `failed`: the log accepts no more writes. Such a replica votes but should not
+ * be leader.
+ */
 export type LogHealth = "good" | "damaged" | "failed";
 
 /**
- * A replica's log as Raft uses it. Changes take effect at once, in memory; the disk follows, and `durableOffset` says how
- * far it has come.
+ * A replica's log as Raft uses it. Changes take effect immediately in memory and reach the disk asynchronously;
+ * `durableOffset` tracks that progress.
  *
  * - startOffset ≤ trimmedTo ≤ committedOffset ≤ endOffset, and durableOffset ≤ endOffset
- * - startOffset ≤ durableOffset, except after a reset until that is durable
- * - committedOffset may be above durableOffset: other replicas' disks were faster
- * - epochs never fall from one record to the next
+ * - startOffset ≤ durableOffset, except while a reset is not yet durable
+ * - committedOffset may exceed durableOffset if other replicas' disks were faster
+ * - epochs never decrease from one record to the next
  */
 export interface RaftLog {
-  /** The first batch that a follower can get begins here. */
+  /** The base offset of the first batch that can be sent to a follower. */
   readonly startOffset: Offset;
-  /** Readers see nothing below it, also after a power loss. A trim may end inside of a batch: it is not always `startOffset`. */
+  /** The durable log start offset for readers. It can be inside a batch, so it may differ from `startOffset`. */
   readonly trimmedTo: Offset;
-  /** Where a leader wants all replicas to begin, itself too when a majority does: `trimmedTo` or above. */
+  /**
+   * The log start offset that the leader requests from all replicas, at least `trimmedTo`. It trims its own log after a
+   * majority has.
+   */
   readonly trimsTo: Offset;
   readonly endOffset: Offset;
-  /** The records below it survive a power loss on this node. */
+  /** Records below this offset survive a power loss on this node. */
   readonly durableOffset: Offset;
   readonly committedOffset: Offset;
   readonly health: LogHealth;
-  /** The disk is full: the log keeps what it has in memory and tries again. */
+  /** The disk is full. The log keeps unwritten records in memory and retries. */
   readonly isFull: boolean;
-  /** Compaction has removed tombstones below it, so a replica that has less must not go on from where it is. */
+  /**
+   * Compaction has removed tombstones below this offset, so a replica with a shorter log cannot resume from its end.
+   */
   readonly tombstonesDroppedTo: Offset;
 
-  /** The newest voter set in the log. It is in force from its append on, and a truncation takes it back. */
+  /** The latest voter set in the log. It takes effect when appended, and a truncation rolls it back. */
   readonly voters: VoterSet;
-  /** One past the batch that holds `voters`; 0 for the set with which the log began. */
+  /** The end offset of the batch that holds `voters`, or 0 for the initial voter set. */
   readonly votersOffset: Offset;
   /** The newest voter set must not be sent or committed yet: the driver is still recording outside the log that it exists. */
   readonly isStoringVoters?: boolean;
   /** The voter set of a log that ends at `endOffset`. */
   votersAt(endOffset: Offset): VoterSet;
 
-  /** Epoch of the last record before `offset`, from `startOffset` to `endOffset`; 0 where no record has ever been. */
+  /**
+   * The epoch of the last record before `offset`, which must be in `[startOffset, endOffset]`. 0 if there never was
+   * one.
+   */
   epochBefore(offset: Offset): Epoch;
-  /** The newest epoch that is not above `epoch`, and where it ends; null when the log only knows newer ones. */
+  /** The largest epoch that is at most `epoch`, and its end offset. Null if the log has only later epochs. */
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null;
 
-  /** The first batch begins at `endOffset`. */
+  /** The first batch must start at `endOffset`. */
   append(batches: readonly LogBatch[]): void;
-  /** Appends a control batch that says who leads from here on. */
+  /** Appends a LeaderChange control batch. */
   appendLeaderChange(epoch: Epoch, leader: ReplicaId): void;
   /** Appends a control batch that holds a voter set. */
   appendVoters(epoch: Epoch, voters: VoterSet): void;
-  /** Removes everything from `offset` on. */
+  /** Removes all records at or after `offset`. */
   truncateFrom(offset: Offset): void;
   commitTo(offset: Offset): void;
-  /** Readers no longer see records below `offset`. `trimmedTo` follows when they are committed and that is durable. */
+  /**
+   * Hides the records below `offset` from readers. `trimmedTo` advances once they are committed and the trim is
+   * durable.
+   */
   trimTo(offset: Offset): void;
   takeSnapshot(): LogSnapshot;
-  /** Empties the log, which then begins and is committed at the snapshot's offset. */
+  /** Empties the log and sets its start offset and commit offset to the snapshot's offset. */
   resetTo(snapshot: LogSnapshot): void;
 }

@@ -94,7 +94,7 @@ export class FailoverCoordinator implements AsyncDisposable {
   static async open(seed: number, internalTopic: string, settings: Partial<Settings>): Promise<FailoverCoordinator> {
     const random = new SeededRandom(seed);
     const policies: ManualCommitPolicy[] = [];
-    const ruleOf: CommitPolicyFactory = (topic, _partition, log) => {
+    const commitPolicyOf: CommitPolicyFactory = (topic, _partition, log) => {
       if (topic !== internalTopic) return null;
       const policy = new ManualCommitPolicy(log);
       policies.push(policy);
@@ -107,7 +107,7 @@ export class FailoverCoordinator implements AsyncDisposable {
       if (operation !== "sync" || !path.includes(internalTopic)) return;
       for (let ticks = random.below(4); ticks > 0; ticks--) await nextTick();
     };
-    const { broker } = await openBroker({ ...settings, ruleOf }, disk, clock);
+    const { broker } = await openBroker({ ...settings, commitPolicyOf }, disk, clock);
     return new FailoverCoordinator(broker, clock, random, policies);
   }
 

@@ -1,4 +1,7 @@
-/** ACLs and quotas are one thing for the whole cluster, whichever node is asked and whoever is the controller. */
+/**
+ * Verifies that ACLs and quotas are consistent across the cluster, regardless of the node that receives a request and
+ * of controller failovers.
+ */
 import { deepEqual, equal, ok, throws } from "node:assert/strict";
 import { test } from "node:test";
 import type { Acl } from "../../src/base/acl_rule.ts";
@@ -8,14 +11,22 @@ import type { SecurityApi } from "../../src/security/types.ts";
 import { Authenticator } from "../../src/broker/authenticator.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { ELSEWHERE, HERE, keyOf, randomAcl, randomFilter, rightsFault, USERS } from "../security/acl_model.ts";
+import {
+  CLIENT_HOST,
+  findAclMismatch,
+  keyOf,
+  OTHER_HOST,
+  randomAcl,
+  randomFilter,
+  USERS,
+} from "../security/acl_model.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
 const STEPS = bySize(12, 40);
 
-function gateOf(broker: Broker): Promise<Authenticator> {
+function authenticatorOf(broker: Broker): Promise<Authenticator> {
   const platform = currentPlatform({ memory: true });
   return Authenticator.open({
     broker: broker.routed,
@@ -26,13 +37,13 @@ function gateOf(broker: Broker): Promise<Authenticator> {
 }
 
 /**
- * Asks any node. Who hears that nobody knows whether it was done, or that nobody can do it now, asks again, another one
- * perhaps: twice is as good as once.
+ * Sends a change to a random node and retries after retryable errors. The changes are idempotent, so a retry after an
+ * unknown outcome is safe.
  */
-async function change(cluster: TestCluster, random: SeededRandom, ask: (access: SecurityApi) => Promise<unknown>) {
+async function change(cluster: TestCluster, random: SeededRandom, request: (access: SecurityApi) => Promise<unknown>) {
   while (true) {
     try {
-      await ask(random.pick(cluster.brokers).routed.security);
+      await request(random.pick(cluster.brokers).routed.security);
       return;
     } catch (thrown) {
       ok(thrown instanceof SentinelError && thrown.definition.retryable, String(thrown));
@@ -49,37 +60,37 @@ function randomQuota(random: SeededRandom): QuotaChange {
 
 const entityOf = ({ user, clientId }: Quota | QuotaChange): string => JSON.stringify({ user, clientId });
 
-const quotaTexts = (quotas: readonly Quota[]): readonly string[] =>
+const formatQuotas = (quotas: readonly Quota[]): readonly string[] =>
   quotas.map((quota) => `${entityOf(quota)} ${JSON.stringify(Object.entries(quota.limits).toSorted())}`).toSorted();
 
-test("rules survive any order of making, removing, restarts and failovers, and hold on every node", async () => {
+test("ACLs and quotas converge on every node after random creates, deletes, restarts and failovers", async () => {
   for (let seed = 1; seed <= bySize(1, 8, 80); seed += 1) {
     const random = new SeededRandom(seed);
     await using cluster = await TestCluster.start(3, { secretFile: "secret" });
     const acls = new Map<string, Acl>();
     const quotas = new Map<string, Quota>();
     for (let step = 0; step < STEPS; step += 1) {
-      const what = step === 0 ? 0 : random.below(10);
-      // The controller may lose its power while it works on a change.
-      const failing = what > 0 && random.below(4) === 0 ? cluster.controller.describeCluster().controller : null;
+      const action = step === 0 ? 0 : random.below(10);
+      // The controller may lose power while it processes a change.
+      const failing = action > 0 && random.below(4) === 0 ? cluster.controller.describeCluster().controller : null;
       const failure = failing === null ? null : cluster.crashNode(failing, "lost", random);
-      if (what < 4) {
-        const made = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
-        await change(cluster, random, (access) => access.createAcls(made));
-        for (const each of made) acls.set(keyOf(each), each);
-      } else if (what < 7) {
+      if (action < 4) {
+        const created = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
+        await change(cluster, random, (access) => access.createAcls(created));
+        for (const each of created) acls.set(keyOf(each), each);
+      } else if (action < 7) {
         const filter = randomFilter(random);
         await change(cluster, random, (access) => access.deleteAcls([filter]));
-        const members = Object.entries(filter) as [keyof Acl, string][];
-        for (const [key, each] of acls) if (members.every(([name, value]) => each[name] === value)) acls.delete(key);
+        const fields = Object.entries(filter) as [keyof Acl, string][];
+        for (const [key, each] of acls) if (fields.every(([name, value]) => each[name] === value)) acls.delete(key);
       } else {
         const quota = randomQuota(random);
         await change(cluster, random, (access) => access.alterQuotas([quota]));
         const { limits, ...entity } = quota;
         const all = Object.entries({ ...quotas.get(entityOf(quota))?.limits, ...limits });
-        const left = Object.fromEntries(all.filter(([, rate]) => rate !== null));
-        if (Object.keys(left).length === 0) quotas.delete(entityOf(quota));
-        else quotas.set(entityOf(quota), { ...entity, limits: left });
+        const remaining = Object.fromEntries(all.filter(([, rate]) => rate !== null));
+        if (Object.keys(remaining).length === 0) quotas.delete(entityOf(quota));
+        else quotas.set(entityOf(quota), { ...entity, limits: remaining });
       }
       if (failing !== null) {
         await failure;
@@ -90,7 +101,7 @@ test("rules survive any order of making, removing, restarts and failovers, and h
   }
 });
 
-test("a node that starts admits no certificate on the word of a controller that has lost its majority", async () => {
+test("a restarted node authorizes no certificate based on metadata from a controller that has lost its quorum", async () => {
   await using cluster = await TestCluster.start(5, { secretFile: "secret" });
   const { controller } = cluster.controller.describeCluster();
   const [node, ...majority] = [1, 2, 3, 4, 5].filter((each) => each !== controller) as [number, ...number[]];
@@ -102,7 +113,7 @@ test("a node that starts admits no certificate on the word of a controller that 
     }
   }
   const broker = await cluster.startNode(node);
-  const view = (await gateOf(broker)).byCertificate("app", HERE);
+  const view = (await authenticatorOf(broker)).byCertificate("app", CLIENT_HOST);
   await cluster.until(() => ![controller, -1].includes(cluster.broker(majority[0]!).describeCluster().controller));
   throws(() => view.describeTopic("orders"), { code: "not_leader" });
   cluster.peers.heal();
@@ -120,11 +131,11 @@ async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonl
   for (const broker of cluster.brokers) {
     const { security: access } = broker.routed;
     deepEqual(access.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);
-    deepEqual(quotaTexts(access.quotas()), quotaTexts(quotas), when);
-    const gate = await gateOf(broker);
+    deepEqual(formatQuotas(access.quotas()), formatQuotas(quotas), when);
+    const authenticator = await authenticatorOf(broker);
     for (const user of USERS) {
-      for (const from of [HERE, ELSEWHERE]) {
-        equal(rightsFault(acls, [user, from], gate.byCertificate(user, from).security), null, when);
+      for (const from of [CLIENT_HOST, OTHER_HOST]) {
+        equal(findAclMismatch(acls, [user, from], authenticator.byCertificate(user, from).security), null, when);
       }
     }
   }

@@ -1,4 +1,4 @@
-/** A cluster of whole brokers in one process, each with its own disk, over real time. */
+/** A cluster of complete brokers in one process, each with its own disk. Runs in real time. */
 import { Broker } from "../../src/broker/broker.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -17,7 +17,7 @@ const CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAAFQ";
 export class TestCluster implements AsyncDisposable {
   readonly peers = new MemoryPeers();
   readonly #settings: Settings;
-  #newcomers = 0;
+  #joinCount = 0;
   readonly #nodes: readonly NodeId[];
   readonly #disks = new Map<NodeId, FaultyDisk>();
   readonly #brokers = new Map<NodeId, Broker>();
@@ -28,15 +28,15 @@ export class TestCluster implements AsyncDisposable {
     this.#settings = settingsWith({ data: "/data", scrubBytesPerSecond: 0, segmentBytesMin: 100, ...settings });
   }
 
-  get #founders(): readonly InitialVoter[] {
+  get #initialVoters(): readonly InitialVoter[] {
     return this.#nodes.map((id) => ({
       id,
       address: { host: "localhost", port: 9_000 + id },
-      directoryId: `founder ${id}`,
+      directoryId: `initial voter ${id}`,
     }));
   }
 
-  /** Starts all nodes. Resolves when they know their controller. */
+  /** Starts all nodes and resolves when they are ready. */
   static async start(count = 3, settings: Partial<Settings> = {}): Promise<TestCluster> {
     const cluster = new TestCluster(count, settings);
     await Promise.all(cluster.#nodes.map((node) => cluster.startNode(node)));
@@ -44,23 +44,23 @@ export class TestCluster implements AsyncDisposable {
     return cluster;
   }
 
-  /** Those that run, by their ids. */
+  /** The running brokers, ordered by node id. */
   get brokers(): readonly Broker[] {
     return [...this.#brokers].sort(([one], [other]) => one - other).map(([, broker]) => broker);
   }
 
-  /** The broker of a node that runs. */
+  /** Returns the node's broker, or undefined if the node is not running. */
   find(node: NodeId | null): Broker | undefined {
     return node === null ? undefined : this.#brokers.get(node);
   }
 
   broker(node: NodeId): Broker {
     const broker = this.find(node);
-    if (broker === undefined) throw new Error(`Node ${node} does not run`);
+    if (broker === undefined) throw new Error(`Node ${node} is not running`);
     return broker;
   }
 
-  /** What the node has stored, whether it runs or not. */
+  /** The node's disk, whether or not the node is running. */
   diskOf(node: NodeId): FaultyDisk {
     return this.#disks.get(node)!;
   }
@@ -69,12 +69,12 @@ export class TestCluster implements AsyncDisposable {
     return this.broker(this.brokers[0]!.describeCluster().controller);
   }
 
-  /** Starts an empty node that the others let in. */
+  /** Starts an empty node and joins it to the cluster. */
   async joinNode(): Promise<NodeId> {
-    this.#newcomers += 1;
-    const address = { host: "localhost", port: 9_100 + this.#newcomers };
-    const newcomer = { directoryId: `newcomer ${this.#newcomers}`, address };
-    const { nodeId } = await this.peers.join(newcomer);
+    this.#joinCount += 1;
+    const address = { host: "localhost", port: 9_100 + this.#joinCount };
+    const joiningNode = { directoryId: `joining node ${this.#joinCount}`, address };
+    const { nodeId } = await this.peers.join(joiningNode);
     await this.startNode(nodeId);
     return nodeId;
   }
@@ -86,7 +86,7 @@ export class TestCluster implements AsyncDisposable {
     const found = await openDataDirectory(disk, platform.random, this.#settings.data, node);
     const cluster: ClusterNode = {
       directory: { ...found, clusterId: CLUSTER_ID, ...(node > this.#nodes.length ? { hasJoined: true } : {}) },
-      founders: this.#founders,
+      founders: this.#initialVoters,
       peers: this.peers.of(node),
       begin: (events) => this.peers.connect(node, events),
       setNodes: () => {},
@@ -98,7 +98,7 @@ export class TestCluster implements AsyncDisposable {
     return broker;
   }
 
-  /** Resolves when all nodes know the topic, also when another node becomes the controller meanwhile. */
+  /** Resolves when all nodes know the topic. Retries across controller failovers. */
   async createTopic(name: string): Promise<void> {
     while (this.brokers.some((broker) => broker.describeTopic(name) === null)) {
       try {
@@ -110,7 +110,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** The node stops in order. */
+  /** Shuts the node down cleanly. */
   async stopNode(node: NodeId): Promise<void> {
     const broker = this.broker(node);
     this.#brokers.delete(node);
@@ -118,7 +118,7 @@ export class TestCluster implements AsyncDisposable {
     this.peers.disconnect(node);
   }
 
-  /** The process ends, or the machine loses its power. The broker that ran goes on with a disk that nobody reads. */
+  /** Simulates a process kill or a power loss. The old broker closes on a disk that is then discarded. */
   async crashNode(node: NodeId, mode: CrashMode, random: SeededRandom, found?: FaultyDisk): Promise<void> {
     const broker = this.broker(node);
     this.#brokers.delete(node);
@@ -127,7 +127,7 @@ export class TestCluster implements AsyncDisposable {
     await broker.close().catch(() => {});
   }
 
-  /** Looks again and again; a test that waits for ever ends by its own limit. */
+  /** Polls until the condition holds. Only the test's timeout limits the wait. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
   }

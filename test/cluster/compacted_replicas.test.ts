@@ -1,4 +1,7 @@
-/** Fear: a key that was deleted comes back, from a replica that was away while its tombstone went. */
+/**
+ * Verifies that a deleted key does not reappear on a replica that was down while its tombstone was eligible for
+ * removal.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -25,7 +28,7 @@ async function put(nodes: ThreeNodes, key: string, value: string | null): Promis
   while (!isDone) await nodes.pass(1, true);
 }
 
-/** Two passes: the first one only notes when a tombstone may go. */
+/** Runs two passes, because the first only sets the tombstone's delete horizon. */
 async function compact(nodes: ThreeNodes): Promise<void> {
   for (let pass = 0; pass < 2; pass += 1) {
     for (let count = 0; count < 8; count += 1) await put(nodes, `filler ${count}`, "x".repeat(40));
@@ -34,7 +37,7 @@ async function compact(nodes: ThreeNodes): Promise<void> {
   }
 }
 
-async function linesOf(nodes: ThreeNodes, node: NodeId, key: string): Promise<string[]> {
+async function valuesOfKey(nodes: ThreeNodes, node: NodeId, key: string): Promise<string[]> {
   const records = await recordsOf(await readAll(nodes.logOf(node)));
   return records.filter((record) => textOf(record.key) === key).map(({ value }) =>
     value === null ? "-" : textOf(value)
@@ -42,21 +45,21 @@ async function linesOf(nodes: ThreeNodes, node: NodeId, key: string): Promise<st
 }
 
 for (const engine of ENGINES) {
-  test(`${engine.name}: a tombstone stays until all replicas have it`, async () => {
+  test(`compaction (${engine.name}) keeps a tombstone until all replicas have it`, async () => {
     const nodes = new ThreeNodes(engine, new SeededRandom(1), SETTINGS, new YieldingClock());
     await nodes.start();
     await put(nodes, "k", "old");
     while (!nodes.isHealthy) await nodes.pass(50, true);
-    const away = [1, 2, 3].find((node) => node !== nodes.leader)!;
-    nodes.crash(away, "kill");
+    const downNode = [1, 2, 3].find((node) => node !== nodes.leader)!;
+    nodes.crash(downNode, "kill");
     await put(nodes, "k", null);
     await compact(nodes);
-    assert.deepEqual(await linesOf(nodes, nodes.leader!, "k"), ["-"]);
+    assert.deepEqual(await valuesOfKey(nodes, nodes.leader!, "k"), ["-"]);
 
-    await nodes.startNode(away);
+    await nodes.startNode(downNode);
     while (!nodes.isHealthy) await nodes.pass(50, true);
     await compact(nodes);
     await compact(nodes);
-    for (const node of [1, 2, 3]) assert.deepEqual(await linesOf(nodes, node, "k"), [], `node ${node}`);
+    for (const node of [1, 2, 3]) assert.deepEqual(await valuesOfKey(nodes, node, "k"), [], `node ${node}`);
   });
 }

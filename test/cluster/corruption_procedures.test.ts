@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deepTest } from "../test_size.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { OperatedWorld } from "./operator_fixture.ts";
+import { OperatorFixture } from "./operator_fixture.ts";
 
 const LIST = "a:9092,b:9092,c:9092";
 const SEGMENTS = { storageEngine: "log" } as const;
 
-async function clusterWithRecord(settings: Parameters<OperatedWorld["found"]>[1] = SEGMENTS, config = {}) {
-  const world = new OperatedWorld();
-  const nodes = await world.found(LIST, settings);
+async function clusterWithRecord(settings: Parameters<OperatorFixture["bootstrap"]>[1] = SEGMENTS, config = {}) {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap(LIST, settings);
   await world.done(nodes[1].broker.routed.createTopic("orders", { config }));
   await world.send(nodes[1], "orders", "first");
   return { world, nodes };
@@ -64,17 +64,17 @@ deepTest("a partition whose replicas are all corrupt returns when one of them ha
   await world.pass(30_000);
   const { troubles } = await world.done(nodes[1].broker.placement.status());
   assert.deepEqual(troubles.map(({ node }) => node), [1, 2, 3]);
-  // The last one that found its corruption has not been quarantined.
+  // The node that detected its corruption last has not quarantined its files.
   const id = ([1, 2, 3] as const).find((id) => nodes[id].broker.ownPartitions("orders")[0]!.end > later.length)!;
   const disk = await world.stop(nodes[id]);
-  // Flipping the bit back stands for copying the segment from another node.
+  // Flipping the bit back simulates copying the segment from another node.
   await corrupt(disk, "/data/orders-0", `secord ${3 * id}.`);
   const restored = world.launch("abc"[id - 1]!, LIST, disk);
   await world.ready(restored);
   assert.deepEqual(await world.read(restored, "orders"), ["first", ...later]);
 });
 
-deepTest("a corrupt metadata log is rebuilt when the controller is not one of the founders", async () => {
+deepTest("a corrupt metadata log is rebuilt when the controller is not one of the initial voters", async () => {
   const { world, nodes } = await clusterWithRecord();
   for (const name of ["d", "e"]) await world.serve(name, `${LIST},${name}:9092`);
   for (const id of [1, 2] as const) await world.remove(nodes[3], id);
@@ -86,14 +86,14 @@ deepTest("a corrupt metadata log is rebuilt when the controller is not one of th
 });
 
 deepTest("corruption of a different LSM partition on each node is repaired, and spares sole replicas", async () => {
-  const world = new OperatedWorld();
+  const world = new OperatorFixture();
   const settings = {
     storageEngine: "lsm",
     scrubBytesPerSecond: 2 ** 30,
     scrubCheckMs: 500,
     scrubPeriodMs: 500,
   } as const;
-  const nodes = await world.found(LIST, settings);
+  const nodes = await world.bootstrap(LIST, settings);
   // Values larger than a block, so that the corrupt block is not next to another partition.
   const valuesOf = (topic: string) =>
     ["first", "second", "third"].map((name) => `${name} ${topic} ${"x".repeat(9_000)}`);

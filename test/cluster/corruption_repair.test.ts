@@ -65,7 +65,7 @@ for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/d
     await corrupt(cluster.diskOf(follower), directory, "acknowledged");
     await cluster.stopNode(leader);
     for (const node of [follower, stale]) await cluster.startNode(node);
-    // The two have elected a controller, so they have had the time to elect a leader of the partition too.
+    // The two nodes have elected a controller, so they have also had time to elect a partition leader.
     await cluster.until(() => cluster.brokers.every(({ isReady }) => isReady));
     const waits = new RegExp(`^orders ${follower}: .* elected without node ${leader}$`);
     assert.equal((await problemsAt(cluster.broker(stale))).filter((problem) => waits.test(problem)).length, 1);
@@ -117,7 +117,7 @@ for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/d
     await cluster.stopNode(follower);
     const broker = await cluster.startNode(follower);
     await corrupt(cluster.diskOf(follower), directory, "oldest");
-    await cluster.until(() => broker.counters.scrubDamage > 0);
+    await cluster.until(() => broker.counters.scrubCorruptions > 0);
     await untilProblems(broker, (problems) => problems.length === 0);
     assert.equal((await quarantined(cluster.diskOf(follower))).length, 1);
     await cluster.stopNode(other);
@@ -155,7 +155,7 @@ test("a corrupt metadata log is quarantined and rebuilt from the controller", as
   assert.deepEqual(await quarantined(cluster.diskOf(node)), ["__cluster_metadata-0.0-stray"]);
 });
 
-deepTest("one of two replicas is rebuilt, although the other is no majority without it", async () => {
+deepTest("one of two replicas is rebuilt, although the other has no quorum without it", async () => {
   await using cluster = await TestCluster.start(3, { storageEngine: "log", ...ONE_INTERNAL_PARTITION });
   await cluster.controller.createTopic("orders", { assignment: [[1, 2]] });
   await send(cluster, "first");

@@ -9,7 +9,7 @@ import { HANG_MS_MAX } from "../test_timeout.ts";
 import { deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
-/** Sends to whoever leads, as Kafka's clients do. */
+/** Tries each node until the leader accepts the record, like a Kafka client. */
 async function produceAnywhere(cluster: TestCluster, topic: string, value: string): Promise<Broker> {
   while (true) {
     for (const broker of cluster.brokers) {
@@ -24,10 +24,10 @@ async function produceAnywhere(cluster: TestCluster, topic: string, value: strin
   }
 }
 
-test("a topic that the controller makes is on all nodes, and one of them takes its records", async () => {
+test("cluster: a new topic appears on all nodes, and only its leader serves produce and fetch", async () => {
   await using cluster = await TestCluster.start();
-  const made = await cluster.controller.createTopic("orders", { partitions: 3 });
-  assert.equal(made.partitions.length, 3);
+  const created = await cluster.controller.createTopic("orders", { partitions: 3 });
+  assert.equal(created.partitions.length, 3);
   await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount("orders") === 3));
   const leader = await produceAnywhere(cluster, "orders", "one");
   assert.deepEqual(await values(leader, "orders"), ["one"]);
@@ -38,7 +38,7 @@ test("a topic that the controller makes is on all nodes, and one of them takes i
   }
 });
 
-test("acknowledged records are there after the leader has lost its power", async () => {
+test("cluster: acknowledged records survive a power loss of the leader", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   const sent: string[] = [];
@@ -58,28 +58,28 @@ test("acknowledged records are there after the leader has lost its power", async
   }
 });
 
-test("a topic that was deleted while a node was away is gone from it, and a new one of its name is another", async () => {
+test("cluster: a node that missed a topic's deletion and recreation keeps no records of the old topic", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   await produceAnywhere(cluster, "orders", "old");
-  const away = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
-  await cluster.until(() => cluster.broker(away).partitionCount("orders") === 1);
-  await cluster.stopNode(away);
+  const downNode = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+  await cluster.until(() => cluster.broker(downNode).partitionCount("orders") === 1);
+  await cluster.stopNode(downNode);
   await cluster.controller.deleteTopic("orders");
   await cluster.controller.createTopic("orders", { partitions: 2 });
   await produceAnywhere(cluster, "orders", "new");
-  const back = await cluster.startNode(away);
-  await cluster.until(() => back.partitionCount("orders") === 2);
+  const restarted = await cluster.startNode(downNode);
+  await cluster.until(() => restarted.partitionCount("orders") === 2);
   const leader = await produceAnywhere(cluster, "orders", "newer");
   assert.deepEqual(await values(leader, "orders"), ["new", "newer"]);
 });
 
-test("a killed node that reads old metadata keeps the replica of a topic that was made again", async () => {
+test("cluster: a killed node that replays stale metadata keeps its replica of a recreated topic", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   const killed = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
   await cluster.until(() => cluster.broker(killed).partitionCount("orders") === 1);
-  // Its next start trusts what a clean stop has noted: there is the first topic.
+  // The next startup trusts the commit offset of this clean shutdown, at which the first topic exists.
   await cluster.stopNode(killed);
   const node = await cluster.startNode(killed);
   const { controller } = cluster;
@@ -89,32 +89,34 @@ test("a killed node that reads old metadata keeps the replica of a topic that wa
   const stateOf = (broker: Broker) => broker.ownPartitions("orders")[0]!;
   await cluster.until(() => node.metadataOffset === controller.metadataOffset && stateOf(node).end > 0);
   await cluster.crashNode(killed, "kill", new SeededRandom(1));
-  const back = await cluster.startNode(killed);
-  await cluster.until(() => back.metadataOffset === controller.metadataOffset);
-  await cluster.until(() => stateOf(back).end > 0 || stateOf(back).offline !== undefined);
-  assert.equal(stateOf(back).offline, undefined);
+  const restarted = await cluster.startNode(killed);
+  await cluster.until(() => restarted.metadataOffset === controller.metadataOffset);
+  await cluster.until(() => stateOf(restarted).end > 0 || stateOf(restarted).offline !== undefined);
+  assert.equal(stateOf(restarted).offline, undefined);
 });
 
-deepTest("a node that was away while the metadata log was trimmed begins with the snapshot", async () => {
+deepTest("cluster: a node that was down while the metadata log was trimmed catches up from the snapshot", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("gone", { partitions: 2 });
   await cluster.controller.createTopic("stays");
-  const away = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
-  await cluster.until(() => cluster.broker(away).partitionCount("stays") === 1);
-  await cluster.stopNode(away);
+  const downNode = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+  await cluster.until(() => cluster.broker(downNode).partitionCount("stays") === 1);
+  await cluster.stopNode(downNode);
   const { controller } = cluster;
   await controller.deleteTopic("gone");
-  // Their records fill more than a segment, so that the node does not find where it was.
+  // These changes fill more than a segment, so the stopped node's offset is trimmed from the log.
   const config = { "follower.replication.throttled.replicas": Array(750).fill("0:1").join() };
   const changes = LIMITS.metadataRecordsBeforeSnapshot + 100;
   for (let changed = 0; changed < changes; changed += 1) await controller.alterTopic("stays", { config });
   await controller.createTopic("gone", { partitions: 3 });
-  const back = await cluster.startNode(away);
-  await cluster.until(() => back.partitionCount("gone") === 3 && back.metadataOffset === controller.metadataOffset);
-  assert.deepEqual(back.topicNames(), controller.topicNames());
+  const restarted = await cluster.startNode(downNode);
+  await cluster.until(() =>
+    restarted.partitionCount("gone") === 3 && restarted.metadataOffset === controller.metadataOffset
+  );
+  assert.deepEqual(restarted.topicNames(), controller.topicNames());
 });
 
-test("a node that is about to stop hands over all that it leads, if somebody else is there", async () => {
+test("cluster: a node transfers all its leaderships before shutdown, and does not wait if it is the last node", async () => {
   await using cluster = await TestCluster.start();
   const { controller } = cluster;
   await controller.createTopic("orders");

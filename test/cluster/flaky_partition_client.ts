@@ -1,4 +1,4 @@
-/** How the coordinators of a test's cluster reach its leaders and its controller: calls are late, and answers get lost. */
+/** A `PartitionClient` for the coordinators of a test cluster that delays requests and loses responses. */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Offset, PartitionId, ProducerId } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -14,13 +14,13 @@ import type { ProducerState } from "../../src/storage/producer_states.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import type { TestCluster } from "./cluster_fixture.ts";
 
-/** Calls whose answers were lost may come this much later. */
+/** A request whose response is lost may be executed up to this much later. */
 const LATE_MS_MAX = 300;
 
-export class TestLeaders implements PartitionClient {
+export class FlakyPartitionClient implements PartitionClient {
   readonly #cluster: TestCluster;
   readonly #random: SeededRandom;
-  lostAnswers = 0;
+  lostResponses = 0;
 
   constructor(cluster: TestCluster, random: SeededRandom) {
     this.#cluster = cluster;
@@ -28,11 +28,11 @@ export class TestLeaders implements PartitionClient {
   }
 
   allocateProducerId(): Promise<ProducerId> {
-    return this.#ask((broker) => broker.allocateProducerId());
+    return this.#onLeader((broker) => broker.allocateProducerId());
   }
 
   committedProducer(topic: string, partition: PartitionId, producerId: ProducerId): Promise<ProducerState | null> {
-    return this.#ask((broker) => broker.committedProducer(topic, partition, producerId));
+    return this.#onLeader((broker) => broker.committedProducer(topic, partition, producerId));
   }
 
   partitionStates(topics: readonly string[]): ReturnType<PartitionClient["partitionStates"]> {
@@ -44,7 +44,7 @@ export class TestLeaders implements PartitionClient {
   }
 
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset> {
-    return this.#ask((broker) => broker.deleteRecordsBefore(topic, partition, offset));
+    return this.#onLeader((broker) => broker.deleteRecordsBefore(topic, partition, offset));
   }
 
   async produceRecords(
@@ -56,7 +56,7 @@ export class TestLeaders implements PartitionClient {
     return await Promise.all(partitions.map(async (partition): Promise<ProduceOutcome> => {
       const indexes = [...records.keys()].filter((index) => records[index]!.partition === partition);
       const call = async (): Promise<ProduceOutcome> => {
-        return await this.#ask(async (broker) => {
+        return await this.#onLeader(async (broker) => {
           const [outcome] = await broker.produceRecords(topic, indexes.map((index) => records[index]!), options);
           if (outcome!.ok === false) throw outcome!.error;
           return { ...outcome!, indexes };
@@ -64,26 +64,26 @@ export class TestLeaders implements PartitionClient {
       };
       try {
         if (this.#random.below(4) > 0) return await call();
-        this.lostAnswers += 1;
+        this.lostResponses += 1;
         setTimeout(() => void call().catch(() => {}), this.#random.below(LATE_MS_MAX));
-        throw new SentinelError("timed_out", "The answer was lost");
+        throw new SentinelError("timed_out", "The response was lost");
       } catch (error) {
         return { ok: false, partition, error, indexes };
       }
     }));
   }
 
-  /** Asks one node after another, until one does not say that another one leads. */
-  async #ask<Answer>(call: (broker: Broker) => Promise<Answer>): Promise<Answer> {
-    let refusal = new SentinelError("not_leader", "No node runs");
+  /** Tries each node until one does not fail with `not_leader`. */
+  async #onLeader<Result>(call: (broker: Broker) => Promise<Result>): Promise<Result> {
+    let lastError = new SentinelError("not_leader", "No node is running");
     for (const broker of this.#cluster.brokers) {
       try {
         return await call(broker);
       } catch (thrown) {
         if (!(thrown instanceof SentinelError) || thrown.code !== "not_leader") throw thrown;
-        refusal = thrown;
+        lastError = thrown;
       }
     }
-    throw refusal;
+    throw lastError;
   }
 }

@@ -3,13 +3,15 @@ import { createServer } from "node:net";
 import { PEER_PORT_OFFSET } from "../../src/base/address.ts";
 import type { Listener, Network } from "../../src/platform/network.ts";
 
-/** Below the ports that the system gives to outgoing connections: one of those could take a port before its node starts. */
+/** Below the ephemeral port range, where an outgoing connection could occupy a port before its node starts. */
 const PORT_MIN = 10_000;
 const PORT_END = 32_000;
-/** A node's port, its peer port, and the one that claims both. */
+/** A block holds a node's port, its peer port, and a port whose listener reserves the block. */
 const BLOCK_PORTS = 4;
 
-/** Ports for nodes on this machine whose peer ports are free as well. No other test gets them while this process lives. */
+/**
+ * Returns free ports whose peer ports are also free. They are reserved against other tests until this process exits.
+ */
 export async function freeClusterPorts(network: Network, count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {

@@ -10,14 +10,14 @@ import { fetchOne } from "../broker/broker_fixture.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
-import { TestLeaders } from "./flaky_partition_client.ts";
+import { FlakyPartitionClient } from "./flaky_partition_client.ts";
 
 const TOPIC = "orders";
 const PARTITIONS = 2;
-const MOVES = bySize(2, 20, 200);
+const FAILOVERS = bySize(2, 20, 200);
 const CALLERS = 4;
 
-/** Sends a request with a key to one node after another until it is answered, as a function behind a load balancer does. */
+/** Retries a request with an idempotency key on each node until it succeeds, like a client behind a load balancer. */
 async function sendUntilStored(
   cluster: TestCluster,
   key: string,
@@ -26,8 +26,8 @@ async function sendUntilStored(
   while (true) {
     for (const broker of cluster.brokers) {
       try {
-        const answer = await broker.produceIdempotent(TOPIC, key, records, { acks: "all" });
-        if (answer.outcomes.every(({ ok }) => ok)) return answer;
+        const result = await broker.produceIdempotent(TOPIC, key, records, { acks: "all" });
+        if (result.outcomes.every(({ ok }) => ok)) return result;
       } catch (thrown) {
         if (!(thrown instanceof SentinelError)) throw thrown;
         assert.ok(thrown.definition.retryable || thrown.code === "request_in_flight", thrown.message);
@@ -37,7 +37,7 @@ async function sendUntilStored(
   }
 }
 
-/** Every record of a partition, as text and place. */
+/** Every record of a partition, as its value and `<partition>:<offset>`. */
 async function readAll(cluster: TestCluster, partition: number): Promise<[string, string][]> {
   while (true) {
     for (const broker of cluster.brokers) {
@@ -56,8 +56,8 @@ async function readAll(cluster: TestCluster, partition: number): Promise<[string
   }
 }
 
-/** Whom the other nodes hold for the coordinator of the keys. */
-function coordinatorBut(cluster: TestCluster, node: number | null): number | null {
+/** Returns a node other than `node` that considers itself the idempotency coordinator, or null. */
+function coordinatorOtherThan(cluster: TestCluster, node: number | null): number | null {
   for (const [at, broker] of cluster.brokers.entries()) {
     const coordinator = broker.coordinatorOfKey("key");
     if (coordinator === at + 1 && coordinator !== node) return coordinator;
@@ -65,19 +65,19 @@ function coordinatorBut(cluster: TestCluster, node: number | null): number | nul
   return null;
 }
 
-test("a keyed request is stored once while its coordinator and its leaders move, and answered with where it is", async () => {
+test("idempotency keys: a request is stored once and returns its offsets across coordinator and leader failovers", async () => {
   await using cluster = await TestCluster.start();
   const random = new SeededRandom(7);
-  const leaders = new TestLeaders(cluster, random);
-  const reach = (broker: Broker): void => void (broker.partitionClient = leaders);
-  cluster.brokers.forEach(reach);
+  const client = new FlakyPartitionClient(cluster, random);
+  const installClient = (broker: Broker): void => void (broker.partitionClient = client);
+  cluster.brokers.forEach(installClient);
   await cluster.controller.createTopic(TOPIC, { partitions: PARTITIONS, config: { "max.message.bytes": "150" } });
   await cluster.until(() =>
     cluster.brokers.every((broker) =>
       broker.partitionCount(TOPIC) === PARTITIONS && broker.partitionCount(IDEMPOTENCY_TOPIC) === 1
     )
   );
-  const answers = new Map<string, string>();
+  const ackedOffsets = new Map<string, string>();
   let isOver = false;
   const call = async (name: string): Promise<void> => {
     for (let request = 0; !isOver; request += 1) {
@@ -90,35 +90,37 @@ test("a keyed request is stored once while its coordinator and its leaders move,
       for (const outcome of outcomes) {
         assert.ok(outcome.ok);
         const { partition, first } = outcome.ack;
-        for (const [at, index] of outcome.indexes.entries()) answers.set(texts[index]!, `${partition}:${first + at}`);
+        for (const [at, index] of outcome.indexes.entries()) {
+          ackedOffsets.set(texts[index]!, `${partition}:${first + at}`);
+        }
       }
     }
   };
   const calls = Promise.all(Array.from({ length: CALLERS }, (_, at) => call(String(at))));
-  for (let move = 0; move < MOVES; move += 1) {
-    const seen = answers.size;
-    await Promise.race([calls, cluster.until(() => answers.size > seen + 40)]);
-    await cluster.until(() => coordinatorBut(cluster, null) !== null);
-    const node = coordinatorBut(cluster, null)!;
+  for (let failover = 0; failover < FAILOVERS; failover += 1) {
+    const seen = ackedOffsets.size;
+    await Promise.race([calls, cluster.until(() => ackedOffsets.size > seen + 40)]);
+    await cluster.until(() => coordinatorOtherThan(cluster, null) !== null);
+    const node = coordinatorOtherThan(cluster, null)!;
     if (random.below(2) === 0) {
-      // It goes on as if it coordinated, until it hears of the next one.
+      // The partitioned node keeps acting as the coordinator until it learns of its successor.
       for (const other of [1, 2, 3]) if (other !== node) cluster.peers.cut(node, other);
-      await cluster.until(() => coordinatorBut(cluster, node) !== null);
+      await cluster.until(() => coordinatorOtherThan(cluster, node) !== null);
       cluster.peers.heal();
     } else {
       await cluster.crashNode(node, "lost", random);
-      reach(await cluster.startNode(node));
+      installClient(await cluster.startNode(node));
     }
   }
   isOver = true;
   await calls;
   const stored = new Map<string, string>();
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
-    for (const [text, place] of await readAll(cluster, partition)) {
+    for (const [text, location] of await readAll(cluster, partition)) {
       assert.ok(!stored.has(text), `${text} is stored twice`);
-      stored.set(text, place);
+      stored.set(text, location);
     }
   }
-  assert.deepEqual(new Map([...stored].sort()), new Map([...answers].sort()));
-  assert.ok(leaders.lostAnswers > 0);
+  assert.deepEqual(new Map([...stored].sort()), new Map([...ackedOffsets].sort()));
+  assert.ok(client.lostResponses > 0);
 });

@@ -1,4 +1,4 @@
-/** Kafka admin operations on a cluster, where the client may reach any node. */
+/** Verifies Kafka admin operations on a cluster, where the client may reach any node. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -6,13 +6,13 @@ import { CLUSTER_RPCS } from "../../src/broker/operations/cluster.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
-import { OperatedWorld } from "./operator_fixture.ts";
+import { OperatorFixture } from "./operator_fixture.ts";
 
 const LONGER_RETENTION = { node: null, config: { "log.retention.ms": "999999999" }, replacesConfig: false };
 
 test("every node knows the leaders of a new topic or partition when the request returns", async () => {
-  const world = new OperatedWorld();
-  const nodes = Object.values(await world.found("n1,n2,n3,n4")).slice(1);
+  const world = new OperatorFixture();
+  const nodes = Object.values(await world.bootstrap("n1,n2,n3,n4")).slice(1);
   const unawareOf = (topic: string, partitions: number): string[] =>
     nodes.filter(({ broker }) =>
       broker.describeTopic(topic)?.partitions.filter(({ leader }) => leader !== null).length !== partitions
@@ -25,8 +25,8 @@ test("every node knows the leaders of a new topic or partition when the request 
 });
 
 test("Metadata waits for the first leaders of a topic that is being created", async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("n1,n2,n3");
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
   const { clock, gate } = nodes[3];
   // With its preferred leader paused, the topic has no leader until an election timeout.
   gate.stop();
@@ -44,8 +44,8 @@ test("Metadata waits for the first leaders of a topic that is being created", as
 });
 
 test("describeProducers succeeds on a follower and fails on a node without a replica", async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("n1,n2,n3");
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
   await world.done(nodes[1].broker.createTopic("orders", { assignment: [[1, 2]] }));
   await world.done(
     nodes[1].broker.routed.produceBatch("orders", 0, sequencedBatch(0, { id: 7, sequence: 0 }), { acks: "all" }),
@@ -57,13 +57,13 @@ test("describeProducers succeeds on a follower and fails on a node without a rep
 });
 
 test("describeBrokerConfig reports the replication factor that new topics get", async () => {
-  const { broker } = (await new OperatedWorld().found("n1,n2,n3"))[1];
+  const { broker } = (await new OperatorFixture().bootstrap("n1,n2,n3"))[1];
   equal(broker.describeBrokerConfig().find(({ name }) => name === "default.replication.factor")!.value, "3");
 });
 
 test("alterBrokerConfig applies a cluster-wide config to every node and a per-node config to that node", async () => {
-  const world = new OperatedWorld();
-  const nodes = Object.values(await world.found("n1,n2,n3")).slice(1);
+  const world = new OperatorFixture();
+  const nodes = Object.values(await world.bootstrap("n1,n2,n3")).slice(1);
   const { broker } = nodes[1]!;
   await world.done(broker.createTopic("orders"));
   await world.done(broker.alterBrokerConfig(LONGER_RETENTION));
@@ -75,8 +75,8 @@ test("alterBrokerConfig applies a cluster-wide config to every node and a per-no
 });
 
 test("changes that an older node would mishandle are rejected during a rolling upgrade", async () => {
-  const world = new OperatedWorld();
-  const { broker } = (await world.found("n1,n2,n3"))[1];
+  const world = new OperatorFixture();
+  const { broker } = (await world.bootstrap("n1,n2,n3"))[1];
   const { handle } = CLUSTER_RPCS.probeUpgraded;
   const respondAsOlderNode = () => Promise.reject(new SentinelError("unsupported_version", "Unknown RPC"));
   Object.assign(CLUSTER_RPCS.probeUpgraded, { handle: respondAsOlderNode });
@@ -90,8 +90,8 @@ test("changes that an older node would mishandle are rejected during a rolling u
 });
 
 test("the first broker config is rejected while a node of unknown version is down, but later ones are not", async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("n1,n2,n3");
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
   const { broker } = nodes[1];
   const untilDown = (count: number) =>
     world.until(() => broker.describeCluster().down.length === count, `${count} nodes down`);

@@ -1,4 +1,4 @@
-/** Topics of a cluster, made as Kafka's clients make them. */
+/** Verifies topic creation and metadata on a cluster through the Kafka protocol. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -19,16 +19,16 @@ const ALL_TOPICS = {
 };
 const INCLUDES = "The manual partition assignment includes";
 
-test("Kafka's clients choose how many nodes have a topic, or which", async () => {
+test("CreateTopics and CreatePartitions accept a replication factor or a manual assignment", async () => {
   await using cluster = await TestCluster.start();
   const internal: string[] = [];
   const { clock } = currentPlatform({ memory: true });
-  const ask = sessionOf(cluster.controller, cluster.controller.describeCluster().controller, clock, internal);
+  const request = sessionOf(cluster.controller, cluster.controller.describeCluster().controller, clock, internal);
   const create = async (name: string, numPartitions: number, replicationFactor: number, assigned: number[][] = []) => {
     const assignments = assigned.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds }));
     const topics = [{ name, numPartitions, replicationFactor, assignments, configs: [] }];
-    const answer = (await ask(createTopicsApi, 7, { topics, timeoutMs: 30_000 })).topics[0]!;
-    return [answer.errorCode, answer.errorMessage, answer.replicationFactor];
+    const result = (await request(createTopicsApi, 7, { topics, timeoutMs: 30_000 })).topics[0]!;
+    return [result.errorCode, result.errorMessage, result.replicationFactor];
   };
   assert.deepEqual(await create("default", 2, -1), [0, null, 3]);
   assert.deepEqual(await create("two", 3, 2), [0, null, 2]);
@@ -46,13 +46,13 @@ test("Kafka's clients choose how many nodes have a topic, or which", async () =>
   const grow = async (count: number, brokerIds: number[]) => {
     const topics = [{ name: "chosen", count, assignments: [{ brokerIds }] }];
     const { errorCode, errorMessage } =
-      (await ask(createPartitionsApi, 3, { topics, timeoutMs: 30_000, validateOnly: false })).results[0]!;
+      (await request(createPartitionsApi, 3, { topics, timeoutMs: 30_000, validateOnly: false })).results[0]!;
     return [errorCode, errorMessage];
   };
   assert.deepEqual(await grow(3, [1, 2, 3]), [39, uneven.replace("with 1", "with 3")]);
   assert.deepEqual(await grow(3, [1, 2]), [0, null]);
 
-  const { topics } = await ask(metadataApi, 9, ALL_TOPICS);
+  const { topics } = await request(metadataApi, 9, ALL_TOPICS);
   const nodesOf = (topic: string) =>
     topics.find(({ name }) => name === topic)!.partitions.map(({ replicaNodes }) => replicaNodes);
   assert.deepEqual(nodesOf("chosen"), [[3, 1], [2, 3], [1, 2]]);
@@ -60,7 +60,7 @@ test("Kafka's clients choose how many nodes have a topic, or which", async () =>
   assert.deepEqual(internal, []);
 });
 
-test("every node tells Kafka's clients who leads each partition, also after a node was lost", async () => {
+test("Metadata reports the same leaders on every node, also after a node stops", async () => {
   await using cluster = await TestCluster.start();
   const { clock } = currentPlatform({ memory: true });
   await cluster.controller.createTopic("orders", { assignment: [[1, 2, 3], [2, 3, 1], [3, 1, 2]] });
@@ -87,7 +87,7 @@ test("every node tells Kafka's clients who leads each partition, also after a no
   await agreeOn((leader) => leader !== -1 && leader !== 2);
 });
 
-test("a node that knows no controller sends Kafka's clients to itself, where their changes wait for one", async () => {
+test("Metadata names the local node as controller when none is known, and CreateTopics waits for an election", async () => {
   await using cluster = await TestCluster.start();
   const { clock } = currentPlatform({ memory: true });
   const { controller } = cluster.controller.describeCluster();
@@ -96,29 +96,29 @@ test("a node that knows no controller sends Kafka's clients to itself, where the
   await cluster.stopNode(controller);
   const broker = cluster.broker(left);
   await cluster.until(() => broker.describeCluster().controller === -1);
-  const ask = sessionOf(broker, left, clock, []);
-  assert.equal((await ask(metadataApi, 9, ALL_TOPICS)).controllerId, left);
+  const request = sessionOf(broker, left, clock, []);
+  assert.equal((await request(metadataApi, 9, ALL_TOPICS)).controllerId, left);
   const options = { includeClusterAuthorizedOperations: false, includeFencedBrokers: false };
-  const described = await ask(describeClusterApi, 2, options);
+  const described = await request(describeClusterApi, 2, options);
   assert.equal(described.controllerId, left);
 
-  // Also one of its nodes is down: as in Kafka, it gets its replica when it is back.
+  // One assigned node is down. As in Kafka, it creates its replica when it returns.
   const topics = [{ name: "late", numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }];
-  const created = ask(createTopicsApi, 7, { topics, timeoutMs: 30_000 });
+  const created = request(createTopicsApi, 7, { topics, timeoutMs: 30_000 });
   await cluster.startNode(other);
   assert.deepEqual((await created).topics.map(({ errorCode }) => errorCode), [0]);
 });
 
-test("a topic whose only node is down holds up no other change", async () => {
+test("createTopic for a topic whose only node is down does not block other changes", async () => {
   await using cluster = await TestCluster.start();
   const { controller } = cluster.controller.describeCluster();
   const down = controller === 1 ? 2 : 1;
   await cluster.stopNode(down);
-  const make = async (name: string, node: number): Promise<string> => {
+  const create = async (name: string, node: number): Promise<string> => {
     await cluster.controller.createTopic(name, { assignment: [[node]] }).catch(() => {});
     return name;
   };
-  // Each of the others is answered when it has waited for a leader long enough.
-  const first = await Promise.race([make("a", down), make("b", down), make("c", down), make("up", controller)]);
+  // The other three requests return only after their wait for a leader times out.
+  const first = await Promise.race([create("a", down), create("b", down), create("c", down), create("up", controller)]);
   assert.equal(first, "up");
 });

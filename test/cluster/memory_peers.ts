@@ -1,14 +1,17 @@
-/** Connections between the brokers of one process: what is sent arrives in a later turn, and nothing is lost while both are up. */
-import { setImmediate as nextPartition } from "node:timers/promises";
+/**
+ * In-memory connections between brokers. Frames arrive in a later event-loop tick and are not lost while both nodes are
+ * up.
+ */
+import { setImmediate as nextTick } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { type JoiningNode, type PeerEvents, type Peers, type PendingCall, RpcError } from "../../src/cluster/peers.ts";
 
 export class MemoryPeers {
   readonly #events = new Map<NodeId, PeerEvents>();
-  /** Pairs that cannot reach each other, as `1>2`: one way. */
-  readonly #cut = new Set<string>();
+  /** Blocked links, one direction each, as `1>2`. */
+  readonly #blocked = new Set<string>();
 
-  /** The connections of one node. */
+  /** Returns the `Peers` of one node. */
   of(node: NodeId): Peers {
     return {
       hasCapacity: (to) => this.#events.has(to),
@@ -27,49 +30,49 @@ export class MemoryPeers {
     }
   }
 
-  /** Asks a node of the cluster to let a newcomer in. */
-  async join(newcomer: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
+  /** Sends a join request to a node of the cluster. */
+  async join(joiningNode: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
     const [member] = [...this.#events.values()];
-    return await member!.onJoin(newcomer);
+    return await member!.onJoin(joiningNode);
   }
 
-  /** The process of this node has ended. */
+  /** Simulates the exit of the node's process. */
   disconnect(node: NodeId): void {
     this.#events.delete(node);
     for (const events of this.#events.values()) events.onStopped(node);
   }
 
-  /** Nothing from `from` reaches `to` any more. */
+  /** Drops all traffic from `from` to `to` until `heal`. */
   cut(from: NodeId, to: NodeId): void {
-    this.#cut.add(`${from}>${to}`);
+    this.#blocked.add(`${from}>${to}`);
   }
 
   heal(): void {
-    this.#cut.clear();
+    this.#blocked.clear();
   }
 
   #isPartitioned(from: NodeId, to: NodeId): boolean {
-    return this.#cut.has(`${from}>${to}`);
+    return this.#blocked.has(`${from}>${to}`);
   }
 
   async #deliver(from: NodeId, to: NodeId, frame: Uint8Array): Promise<void> {
-    await nextPartition();
+    await nextTick();
     if (this.#events.has(from) && !this.#isPartitioned(from, to)) this.#events.get(to)?.onFrame(from, frame);
   }
 
   #call(from: NodeId, to: NodeId, request: Uint8Array): PendingCall {
     const events = this.#isPartitioned(from, to) ? undefined : this.#events.get(to);
     if (events === undefined) {
-      return { result: Promise.reject(new RpcError(`Node ${to} cannot be reached`, false)), cancel: () => {} };
+      return { result: Promise.reject(new RpcError(`Node ${to} is unreachable`, false)), cancel: () => {} };
     }
     const pending = events.onCall(from, request);
-    const answer = async (): Promise<Uint8Array> => {
-      await nextPartition();
+    const response = async (): Promise<Uint8Array> => {
+      await nextTick();
       const bytes = await pending.result;
       if (this.#events.get(to) === events && !this.#isPartitioned(to, from)) return bytes.slice();
-      throw new RpcError(`Node ${to} has ended before it answered`, true);
+      throw new RpcError(`Node ${to} stopped before it responded`, true);
     };
-    return { result: answer(), cancel: pending.cancel };
+    return { result: response(), cancel: pending.cancel };
   }
 }
 

@@ -1,4 +1,4 @@
-/** Whole brokers that an operator starts, stops and replaces, in virtual time. */
+/** Complete brokers that a test starts, stops and replaces as an operator would. Runs in virtual time. */
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import { recoverUnsafely, type RecoveryPlan } from "../../src/broker/unsafe_recovery.ts";
@@ -8,20 +8,20 @@ import { addressesOf, PeerWorld, type TestProcess } from "../server/peers/peer_w
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
 export interface OperatedNode extends TestProcess {
-  /** Set when it has started. */
+  /** Set once the broker has started. */
   broker: Broker;
   readonly lines: string[];
-  /** Why the process would end. */
+  /** The error with which a real process would exit. */
   failure: string | null;
 }
 
 const SETTINGS = settingsWith({ data: "/data", scrubBytesPerSecond: 0, offsetsTopicPartitions: 1 });
 
-export class OperatedWorld extends PeerWorld {
-  /** Starts a broker; without a list it stands alone. */
-  launch(name: string, list: string | null, disk = new FaultyDisk(), more: Partial<Settings> = {}): OperatedNode {
+export class OperatorFixture extends PeerWorld {
+  /** Starts a broker. It is standalone if `list` is null. */
+  launch(name: string, list: string | null, disk = new FaultyDisk(), overrides: Partial<Settings> = {}): OperatedNode {
     const node: OperatedNode = { ...this.process(name, disk), broker: undefined!, lines: [], failure: null };
-    const settings = { ...SETTINGS, ...more, host: name };
+    const settings = { ...SETTINGS, ...overrides, host: name };
     const hooks = {
       log: (_: string, line: string) => void node.lines.push(line),
       onRemoved: (reason: string) => node.failure = reason,
@@ -42,20 +42,20 @@ export class OperatedWorld extends PeerWorld {
     return node;
   }
 
-  /** The same, and waits until it is ready. */
-  serve(...args: Parameters<OperatedWorld["launch"]>): Promise<OperatedNode> {
+  /** Like `launch`, but waits until the broker is ready. */
+  serve(...args: Parameters<OperatorFixture["launch"]>): Promise<OperatedNode> {
     return this.ready(this.launch(...args));
   }
 
-  /** A new cluster, its nodes by their ids. */
-  async found(list: string, more: Partial<Settings> = {}): Promise<Record<1 | 2 | 3 | 4 | 5, OperatedNode>> {
-    const nodes = addressesOf(list).map(({ host }) => this.launch(host, list, undefined, more));
+  /** Bootstraps a new cluster and returns its nodes by id. */
+  async bootstrap(list: string, overrides: Partial<Settings> = {}): Promise<Record<1 | 2 | 3 | 4 | 5, OperatedNode>> {
+    const nodes = addressesOf(list).map(({ host }) => this.launch(host, list, undefined, overrides));
     for (const node of nodes) await this.ready(node);
     return [null, ...nodes] as never;
   }
 
   async ready(node: OperatedNode): Promise<OperatedNode> {
-    await this.until(() => node.broker?.isReady || node.failure !== null, `a ready ${node.name}`);
+    await this.until(() => node.broker?.isReady || node.failure !== null, `${node.name} to become ready`);
     if (node.failure !== null) throw new Error(node.failure);
     return node;
   }
@@ -65,11 +65,11 @@ export class OperatedWorld extends PeerWorld {
     return this.crash(node);
   }
 
-  /** Lets time pass until the work has ended. */
+  /** Advances virtual time until the promise settles. */
   async done<Result>(work: Promise<Result>): Promise<Result> {
     let isDone = false;
     work.then(() => isDone = true, () => isDone = true);
-    await this.until(() => isDone, "an answer");
+    await this.until(() => isDone, "a result");
     return await work;
   }
 
@@ -81,7 +81,7 @@ export class OperatedWorld extends PeerWorld {
     return this.done(values(broker.routed as Broker, topic));
   }
 
-  /** Waits until nothing moves, and the topic's first partition is on these nodes. */
+  /** Waits until no reassignment is in progress and the topic's first partition is on these nodes. */
   async placed(node: OperatedNode, topic: string, nodes: string): Promise<void> {
     const condition = (): boolean => node.broker.placement.moves().length === 0 && replicasOf(node, topic) === nodes;
     await this.until(condition, `${topic} on ${nodes}`);
@@ -89,7 +89,7 @@ export class OperatedWorld extends PeerWorld {
 
   async remove({ broker }: OperatedNode, id: number): Promise<void> {
     await this.done(broker.placement.removeNode(id));
-    await this.until(() => !broker.describeCluster().leaving!.includes(id), `the end of node ${id}`);
+    await this.until(() => !broker.describeCluster().leaving!.includes(id), `the removal of node ${id}`);
   }
 
   recover({ platform }: TestProcess, lost: readonly number[] = [], isConfirmed = true): Promise<RecoveryPlan | null> {
@@ -97,7 +97,7 @@ export class OperatedWorld extends PeerWorld {
   }
 }
 
-/** Of the topic's first partition, as in `1,2,3`. */
+/** The replicas of the topic's first partition, such as `1,2,3`. */
 export function replicasOf({ broker }: OperatedNode, topic: string): string | undefined {
   return broker.describeTopic(topic)?.partitions[0]?.replicas.toSorted().join();
 }

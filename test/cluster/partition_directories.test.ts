@@ -1,11 +1,11 @@
-/** Names of topics and of directories that come too near to each other. */
+/** Verifies that topic names do not collide with each other or with reserved directory names. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { verifyDataDirectory } from "../../src/storage/segments/verify_data_directory.ts";
 import { IN_DIRECTORIES, openBroker, produce, values } from "../broker/broker_fixture.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
-test("a topic whose name begins like a removed directory survives a start", async () => {
+test("a topic named like a deleted directory survives a restart", async () => {
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   await produce(broker, ".deleted-orders", "precious");
   await broker.close();
@@ -15,7 +15,7 @@ test("a topic whose name begins like a removed directory survives a start", asyn
 });
 
 test(
-  "topics whose names differ in case alone live beside each other where files ignore case",
+  "creating a topic that differs only in case keeps the existing topic on a case-insensitive file system",
   async () => {
     const disk = ignoringCase(new FaultyDisk());
     const { broker } = await openBroker(IN_DIRECTORIES, disk);
@@ -28,7 +28,7 @@ test(
   },
 );
 
-test("log verify calls a crash during the deletion of a topic no damage", async () => {
+test("log verify reports no corruption after a crash during topic deletion", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(IN_DIRECTORIES, disk);
   await produce(broker, "orders", "x");
@@ -49,7 +49,7 @@ test("log verify calls a crash during the deletion of a topic no damage", async 
   assert.deepEqual(findings.filter((finding) => finding.startsWith("corruption")), []);
 });
 
-/** A disk whose names ignore case, as macOS has it. */
+/** Makes the disk case-insensitive, as on macOS. */
 function ignoringCase(disk: FaultyDisk): FaultyDisk {
   return new Proxy(disk, {
     get(target, name): unknown {

@@ -1,4 +1,4 @@
-/** One replica under its driver, with the other nodes' messages written by hand. */
+/** Verifies `RaftDriver` with one real replica and hand-written messages from its peers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
@@ -21,10 +21,10 @@ import { SEGMENTS } from "../storage/log_engines.ts";
 import { batchOf, SETTINGS } from "../storage/log_fixture.ts";
 import { joined } from "./memory_peers.ts";
 
-const STOPS = new SentinelError("shutting_down", "The node stops");
+const SHUTTING_DOWN = new SentinelError("shutting_down", "The node is shutting down");
 
-/** Node 1 in a group that began with these voters. `hear` gives it a message of node 2. */
-async function replicaAmong(voters: readonly number[], knowsMembers = () => true) {
+/** Creates node 1 in a group with these initial voters. `deliver` passes it a message from node 2. */
+async function replicaAmong(voters: readonly number[], isAssignmentCurrent = () => true) {
   const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
   const clock = new SimulatedClock(scheduler);
   const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
@@ -32,29 +32,36 @@ async function replicaAmong(voters: readonly number[], knowsMembers = () => true
   const send = (_: number, slices: readonly Uint8Array[]): void =>
     void sent.push(...decodeRaftFrame(joined(slices)).map(({ message }) => message));
   const driver = new RaftDriver({
-    ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasCapacity: () => true, send } },
-    knowsMembers,
+    node: 1,
+    clock,
+    random: new SimulatedRandom(1),
+    peers: { hasCapacity: () => true, send },
+    isAssignmentCurrent,
     onError: (error) => errors.push(error),
     votes: { get: () => null, put: async (_, replica) => void stored.push(replica) },
   });
   const replica = new LocalReplica(log, {
-    ...{ node: 1, topic: "orders", partition: 0, clock, flushIntervalMs: 1 },
+    node: 1,
+    topic: "orders",
+    partition: 0,
+    clock,
+    flushIntervalMs: 1,
     settings: { durability: "fsync", log: SETTINGS },
-    rule: driver.join({ id: "orders-0", name: "orders-0" }, log, voters),
+    commitPolicy: driver.join({ id: "orders-0", name: "orders-0" }, log, voters),
   });
   const outbox = new RaftOutbox({ send: (_, slices) => driver.receive(2, joined(slices)) });
-  const hear = async (message: RaftMessage): Promise<void> => {
+  const deliver = async (message: RaftMessage): Promise<void> => {
     outbox.send(1, { group: "orders-0", fromIncarnation: 0, toIncarnation: 0, message });
     await immediateMacrotask();
   };
   const elect = async (): Promise<void> => {
-    for (const isPreVote of [true, false]) await hear({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
+    for (const isPreVote of [true, false]) await deliver({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
   };
   const pass = (untilMs: number) => scheduler.run(immediateMacrotask, () => clock.monotonicMs() >= untilMs);
-  return { scheduler, disk, stored, sent, errors, log, replica, hear, elect, pass };
+  return { scheduler, disk, stored, sent, errors, log, replica, deliver, elect, pass };
 }
 
-/** Node 2 leads epoch 2, and has committed one record. */
+/** An AppendEntries from node 2, the leader of epoch 2, with one committed record. */
 async function firstAppend(): Promise<RaftMessage> {
   const batch: RecordBatch = batchOf(2, { records: 1 });
   (await replicaAmong([2])).log.appendAsLeader(batch, 2);
@@ -62,73 +69,73 @@ async function firstAppend(): Promise<RaftMessage> {
   return { kind: "AppendEntries", epoch: 2, prevEpoch: 0, round: 1, batches: [batch], ...offsets };
 }
 
-test("a producer is not acknowledged when the next leader commits another record at its offset", async () => {
-  const { replica, hear, elect } = await replicaAmong([1, 2, 3]);
+test("RaftDriver fails a pending append when the next leader commits a different record at its offset", async () => {
+  const { replica, deliver, elect } = await replicaAmong([1, 2, 3]);
   await elect();
-  const refused = assert.rejects(replica.append([batchOf(1, { records: 1 })]).acknowledged, { code: "not_leader" });
-  await hear(await firstAppend());
+  const rejected = assert.rejects(replica.append([batchOf(1, { records: 1 })]).acknowledged, { code: "not_leader" });
+  await deliver(await firstAppend());
   assert.equal(replica.highWatermark, 1);
-  await refused;
+  await rejected;
 });
 
-test("a learner takes another id before it forgets its log", async () => {
-  const { replica, stored, log, hear } = await replicaAmong([2, 3]);
-  await hear(await firstAppend());
+test("RaftDriver gives a learner a new incarnation before it resets its log", async () => {
+  const { replica, stored, log, deliver } = await replicaAmong([2, 3]);
+  await deliver(await firstAppend());
   const snapshot = { startOffset: 0, epoch: 0, voters: replica.members!.voters, producers: [] };
-  await hear({ kind: "InstallSnapshot", epoch: 2, round: 2, snapshot, onlyAtEnd: 1 });
+  await deliver({ kind: "InstallSnapshot", epoch: 2, round: 2, snapshot, onlyAtEnd: 1 });
   assert.deepEqual([log.endOffset, stored.map(({ incarnation }) => incarnation === 0)], [0, [true, false]]);
 });
 
-test("a callback for a new role may ask the replica at once", async () => {
+test("RaftDriver allows an onRole listener to append synchronously", async () => {
   const { replica, elect } = await replicaAmong([1, 2, 3]);
   assert.throws(() => replica.append([batchOf(1)]), { code: "not_leader" });
-  const told: number[][] = [];
-  replica.onRole.add(() => replica.isLeader && told.push([replica.epoch, replica.append([batchOf(1)]).first]));
+  const observed: number[][] = [];
+  replica.onRole.add(() => replica.isLeader && observed.push([replica.epoch, replica.append([batchOf(1)]).first]));
   await elect();
-  assert.deepEqual(told, [[1, 0]]);
+  assert.deepEqual(observed, [[1, 0]]);
 });
 
-test("a replica closes also with a full disk: nobody waits for it then, and no timer is left", async () => {
+test("RaftDriver closes a replica with a full disk, fails its waiters and leaves no timer", async () => {
   const { scheduler, disk, log, replica, elect } = await replicaAmong([1, 2, 3]);
   await elect();
   disk.before = ({ operation, path }) => {
     if (operation === "write" && path.endsWith(".log")) throw new PlatformError("no_space", "write", path);
   };
   const waits = [replica.append([batchOf(1)]).acknowledged, replica.confirmLeadership()!];
-  const refused = Promise.all(waits.map((wait) => assert.rejects(wait)));
+  const rejected = Promise.all(waits.map((wait) => assert.rejects(wait)));
   while (!log.isFull) await immediateMacrotask();
-  await replica.close(STOPS);
-  await refused;
-  assert.throws(() => replica.append([batchOf(1)]), STOPS);
+  await replica.close(SHUTTING_DOWN);
+  await rejected;
+  assert.throws(() => replica.append([batchOf(1)]), SHUTTING_DOWN);
   assert.equal(await scheduler.run(immediateMacrotask, () => scheduler.nowUs > 60_000_000), false);
 });
 
-test("a replica that has never answered does not become a voter, also when there is nothing to catch up with", async () => {
+test("RaftDriver does not promote a learner that has never replied, even if the log is empty", async () => {
   const { replica, pass } = await replicaAmong([1]);
   replica.setMembers([1, 2]);
   await pass(900);
   assert.equal(replica.members!.voters.length, 1);
 });
 
-test("a new leader removes no voter while the rest would need one that it has never heard", async () => {
-  const { replica, hear, elect, pass } = await replicaAmong([1, 2, 3]);
+test("RaftDriver removes no voter if the remaining quorum would need a voter that has never replied", async () => {
+  const { replica, deliver, elect, pass } = await replicaAmong([1, 2, 3]);
   await elect();
   const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
   const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
-  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await deliver({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
   await acknowledged;
   replica.setMembers([1, 3]);
   await pass(900);
   assert.equal(replica.members!.voters.length, 3);
 });
 
-test("a leader changes no voters while its node's metadata may be old", async () => {
+test("RaftDriver makes no membership change while the node's metadata may be stale", async () => {
   let isCurrent = false;
-  const { replica, hear, elect, pass } = await replicaAmong([1, 2], () => isCurrent);
+  const { replica, deliver, elect, pass } = await replicaAmong([1, 2], () => isCurrent);
   await elect();
   const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
   const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
-  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await deliver({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
   await acknowledged;
   replica.setMembers([1]);
   await pass(600);
@@ -138,20 +145,20 @@ test("a leader changes no voters while its node's metadata may be old", async ()
   assert.equal(replica.members!.voters.length, 1);
 });
 
-test("an append that names another epoch is refused, also by a leader", async () => {
+test("a leader rejects an append that expects a different epoch", async () => {
   const { replica, elect } = await replicaAmong([1, 2, 3]);
   await elect();
-  assert.throws(() => replica.append([batchOf(1)], { epoch: 0 }), /is in epoch 1; the append is of epoch 0/);
+  assert.throws(() => replica.append([batchOf(1)], { epoch: 0 }), /expects leader epoch 0, but orders-0 is in epoch 1/);
 });
 
 test("a violated invariant takes the replica offline: it stops responding, keeps its files, and the process survives", async () => {
-  const { replica, hear, sent, errors, stored, pass } = await replicaAmong([2, 1, 3]);
+  const { replica, deliver, sent, errors, stored, pass } = await replicaAmong([2, 1, 3]);
   const append = await firstAppend() as AppendEntries;
-  await hear(append);
+  await deliver(append);
   await pass(100);
   sent.length = 0;
-  await hear({ ...append, epoch: 3, prevOffset: 1, prevEpoch: 3, batches: [] });
-  await hear({ kind: "RequestVote", epoch: 9, lastEpoch: 8, endOffset: 9, isPreVote: false, isTransfer: true });
+  await deliver({ ...append, epoch: 3, prevOffset: 1, prevEpoch: 3, batches: [] });
+  await deliver({ kind: "RequestVote", epoch: 9, lastEpoch: 8, endOffset: 9, isPreVote: false, isTransfer: true });
   await pass(5_000);
   assert.deepEqual(sent, []);
   assert.deepEqual(errors.map(({ code }) => code), ["internal"]);
@@ -160,10 +167,10 @@ test("a violated invariant takes the replica offline: it stops responding, keeps
 });
 
 test("a follower stores a new epoch before it appends a record of it", async () => {
-  const { log, hear, stored } = await replicaAmong([2, 1, 3]);
+  const { log, deliver, stored } = await replicaAmong([2, 1, 3]);
   let endOffsetAtStore = -1;
   stored.push = () => endOffsetAtStore = log.endOffset;
-  await hear(await firstAppend());
+  await deliver(await firstAppend());
   assert.deepEqual([endOffsetAtStore, log.endOffset], [0, 1]);
 });
 
@@ -179,8 +186,8 @@ test("a leader that finds corruption steps down and stores the mark; a sole vote
   assert.deepEqual([sole.replica.isLeader, sole.replica.failure], [true, null]);
 });
 
-test("a sole voter records outside its log that the voters grow, before it sends the new set", async () => {
-  const { replica, hear, sent, stored, log, pass } = await replicaAmong([1]);
+test("a sole voter persists minEndOffset for a larger voter set before it sends the set", async () => {
+  const { replica, deliver, sent, stored, log, pass } = await replicaAmong([1]);
   await pass(100);
   await replica.append([batchOf(1)]).acknowledged;
   replica.setMembers([1, 2]);
@@ -193,7 +200,7 @@ test("a sole voter records outside its log that the voters grow, before it sends
   const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
   for (let nowMs = 200; !hasSentVoters(); nowMs += 100) {
     assert.ok(nowMs < 5_000);
-    await hear({ kind: "AppendReply", epoch: 1, round: nowMs, isFull: false, diverging: null, ...offsets });
+    await deliver({ kind: "AppendReply", epoch: 1, round: nowMs, isFull: false, diverging: null, ...offsets });
     await pass(nowMs);
   }
   assert.deepEqual([log.endOffset, sentAtStore], [2, [false]]);
@@ -203,7 +210,9 @@ test("a corrupt replica makes a leader of an older epoch step down, and is rebui
   const sent: RaftMessage[] = [];
   let leaders = 0;
   const replica = new CorruptReplica({
-    ...{ group: "orders-0", committedOffset: 0, onLeader: () => leaders += 1 },
+    group: "orders-0",
+    committedOffset: 0,
+    onLeader: () => leaders += 1,
     votes: { get: () => ({ ...firstReplica([1, 2, 3]), epoch: 3 }), put: async () => {} },
     send: (_to, _incarnation, message) => sent.push(message),
   });
@@ -216,13 +225,13 @@ test("a corrupt replica makes a leader of an older epoch step down, and is rebui
 });
 
 test("a suspect copies its log from the start when the records that it lacks have been compacted", async () => {
-  const { log, replica, hear } = await replicaAmong([2, 1, 3]);
+  const { log, replica, deliver } = await replicaAmong([2, 1, 3]);
   const append = await firstAppend() as AppendEntries;
-  await hear(append);
+  await deliver(append);
   const next = { ...append, prevOffset: 1, prevEpoch: 2, commitOffset: 3 };
-  await hear({ ...next, minMatchOffset: 3, batches: [] });
+  await deliver({ ...next, minMatchOffset: 3, batches: [] });
   assert.equal(replica.isSuspect, true);
   // Offsets 1 and 2 may have held a tombstone for the record at offset 0.
-  await hear({ ...next, batches: [gapBatch({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
+  await deliver({ ...next, batches: [gapBatch({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
   assert.deepEqual([log.endOffset, replica.isSuspect], [0, true]);
 });

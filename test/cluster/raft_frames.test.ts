@@ -59,12 +59,12 @@ function frameOf(messages: readonly GroupMessage[]): Uint8Array {
   return joined(frame.take());
 }
 
-test("a frame has the messages of many groups, and each is read as it was written", () => {
+test("Raft frames round-trip every message kind for many groups", () => {
   const messages = inGroups(Array.from({ length: 40 }, () => MESSAGES).flat());
   assert.deepEqual(decodeRaftFrame(frameOf(messages)), messages);
 });
 
-test("an append has its batches, and a message behind it is read too", () => {
+test("decodeRaftFrame returns the batches of an append and the message after it", () => {
   const messages = inGroups([{ ...HEARTBEAT, batches: [BATCH] }, REPLY]);
   const [append, reply] = decodeRaftFrame(frameOf(messages));
   assert.ok(append!.message.kind === "AppendEntries");
@@ -72,17 +72,17 @@ test("an append has its batches, and a message behind it is read too", () => {
   assert.deepEqual(reply, messages[1]);
 });
 
-test("of a damaged frame the messages are read that are whole", () => {
+test("decodeRaftFrame returns only the intact messages of a corrupt frame", () => {
   const messages = inGroups([{ ...HEARTBEAT, batches: [BATCH] }, REPLY, REPLY]);
   const frame = frameOf(messages);
-  const isBatchDamaged = frame.slice();
-  isBatchDamaged[frame.indexOf(BATCH.bytes.at(-1)!, 150)]! ^= 1;
-  assert.deepEqual(decodeRaftFrame(isBatchDamaged), messages.slice(1));
+  const corruptFrame = frame.slice();
+  corruptFrame[frame.indexOf(BATCH.bytes.at(-1)!, 150)]! ^= 1;
+  assert.deepEqual(decodeRaftFrame(corruptFrame), messages.slice(1));
   assert.deepEqual(decodeRaftFrame(frame.subarray(0, -1)).slice(1), messages.slice(1, 2));
   assert.deepEqual(decodeRaftFrame(Uint8Array.of(255, 255, 255, 255, 0)), []);
 });
 
-test("the messages of one turn leave in one frame for each node, and those with records at once", async () => {
+test("RaftOutbox sends one frame per node per tick, and flushes records immediately", async () => {
   const sent: string[] = [];
   const outbox = new RaftOutbox({
     send: (to, frame) => {

@@ -1,4 +1,4 @@
-/** Fear: a partition that moves to other nodes loses records, or leaves replicas behind that somebody counts. */
+/** Verifies that a reassignment loses no records and leaves no old replicas behind. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -41,10 +41,10 @@ async function read(cluster: TestCluster, topic: string): Promise<readonly strin
   }
 }
 
-const isMoved = (cluster: TestCluster) => (): boolean =>
+const isReassigned = (cluster: TestCluster) => (): boolean =>
   cluster.brokers.every((broker) => broker.placement.moves().length === 0);
 
-test("a partition moves to other nodes while it is written, with all its records, and its old replica is gone", async () => {
+test("reassignment under writes keeps all records and deletes the old replicas", async () => {
   await using cluster = await TestCluster.start(4);
   await cluster.controller.createTopic("orders", { assignment: [[1, 2, 3]] });
   const sent: string[] = [];
@@ -56,10 +56,10 @@ test("a partition moves to other nodes while it is written, with all its records
   for (let count = 0; count < 20; count += 1) await sendNext();
   for (const nodes of [[4, 2, 3], [3], [1, 2, 4], [1], [2]]) {
     await cluster.brokers[2]!.placement.reassign("orders", [[0, nodes]]);
-    while (!isMoved(cluster)()) await sendNext();
+    while (!isReassigned(cluster)()) await sendNext();
     const { replicas } = cluster.controller.describeTopic("orders")!.partitions[0]!;
     assert.deepEqual(replicas, nodes);
-    // A producer that is not idempotent may have sent twice what a leader had taken that led no longer.
+    // A non-idempotent producer can duplicate a record by retrying after a leader change.
     assert.deepEqual([...new Set(await read(cluster, "orders"))], sent, `on ${nodes}`);
     await cluster.until(() =>
       cluster.brokers.every((broker, at) => {
@@ -70,25 +70,25 @@ test("a partition moves to other nodes while it is written, with all its records
   }
 });
 
-test("kafka-reassign-partitions: a move is listed while it lasts, and can be taken back", async () => {
+test("AlterPartitionReassignments: a reassignment is listed while in progress and can be cancelled", async () => {
   await using cluster = await TestCluster.start(4);
   await cluster.controller.createTopic("orders", { assignment: [[1, 2, 3]] });
   await send(cluster, "orders", "one");
   const internal: string[] = [];
-  const ask = sessionOf(cluster.broker(1), 1, currentPlatform({ memory: true }).clock, internal);
+  const request = sessionOf(cluster.broker(1), 1, currentPlatform({ memory: true }).clock, internal);
   const alter = async (replicas: number[] | null, allowReplicationFactorChange = true) => {
     const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, replicas }] }];
-    const answer = await ask(alterPartitionReassignmentsApi, 1, { topics, allowReplicationFactorChange });
-    const { errorCode, errorMessage } = answer.responses[0]!.partitions[0]!;
+    const response = await request(alterPartitionReassignmentsApi, 1, { topics, allowReplicationFactorChange });
+    const { errorCode, errorMessage } = response.responses[0]!.partitions[0]!;
     return [errorCode, errorMessage];
   };
   const list = async () => {
-    const { topics } = await ask(listPartitionReassignmentsApi, 0, { topics: null });
+    const { topics } = await request(listPartitionReassignmentsApi, 0, { topics: null });
     return topics.flatMap(({ partitions }) => partitions);
   };
   assert.deepEqual(await alter(null), [85, null]);
   assert.deepEqual(await alter([1, 2], false), [38, "The replication factor is changed from 3 to 2"]);
-  // A node that is down cannot catch up, so that the move lasts.
+  // An unreachable node cannot catch up, so the reassignment stays in progress.
   await cluster.until(() => cluster.broker(1).describeCluster().nodes.length === 4);
   cluster.peers.cut(1, 4);
   cluster.peers.cut(2, 4);

@@ -1,10 +1,10 @@
-/** Fear: a leader that was replaced and does not know yet tells clients something that they cannot recover from. */
+/** Verifies that a stale leader returns no result or error from which a client cannot recover. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SentinelError } from "../../src/base/errors.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { fetchOne } from "../broker/broker_fixture.ts";
-import { OperatedWorld } from "./operator_fixture.ts";
+import { OperatorFixture } from "./operator_fixture.ts";
 
 const ALL = { acks: "all" } as const;
 
@@ -13,12 +13,11 @@ function batchAt(baseSequence: number) {
   return buildRecordBatch([record], { nowMs: 1_767_225_600_000, producerId: 0n, producerEpoch: 0, baseSequence });
 }
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(() => "answered", ({ code }: SentinelError) => code);
+const codeOf = (work: Promise<unknown>): Promise<string> => work.then(() => "ok", ({ code }: SentinelError) => code);
 
-test("a leader that is cut off tells no end and no position, and refuses nothing for good", async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("a:9092,b:9092,c:9092");
+test("a partitioned leader returns no end offset, no committed offset and no fatal error", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("a:9092,b:9092,c:9092");
   await world.done(nodes[1].broker.routed.createTopic("orders", { partitions: 3 }));
   await world.done(nodes[1].broker.routed.groups.fetchOffsets("billing", null));
   await world.pass(1_000);
@@ -26,19 +25,19 @@ test("a leader that is cut off tells no end and no position, and refuses nothing
   const { broker, name } = nodes[node];
   const partition = broker.describeTopic("orders")!.partitions.findIndex(({ leader }) => leader === node);
   await world.done(broker.produceBatch("orders", partition, batchAt(0), ALL));
-  const ask = () =>
+  const runRequests = () =>
     world.done(Promise.all([
       codeOf(broker.offsetFor("orders", partition, "latest")),
       fetchOne(broker, "orders", partition, 9).then(({ error }) => error?.code),
       codeOf(broker.produceBatch("orders", partition, batchAt(9), ALL)),
       broker.groups.fetchOffsets("billing", null).then(({ error }) => error),
     ]));
-  assert.deepEqual(await ask(), ["answered", "offset_out_of_range", "out_of_order_sequence", null]);
+  assert.deepEqual(await runRequests(), ["ok", "offset_out_of_range", "out_of_order_sequence", null]);
 
   for (const other of ["a", "b", "c"]) world.networks.block(name, other);
-  // It gets its offset in this node's log: as it is then, the next leader would refuse it.
-  const passedOn = codeOf(broker.routed.produceBatch("orders", partition, batchAt(1), ALL));
-  assert.deepEqual(await ask(), ["not_leader", "not_leader", "not_leader", "not_coordinator"]);
+  // The batch is stamped with an offset in this node's log. The next leader would reject it in that form.
+  const forwarded = codeOf(broker.routed.produceBatch("orders", partition, batchAt(1), ALL));
+  assert.deepEqual(await runRequests(), ["not_leader", "not_leader", "not_leader", "not_coordinator"]);
   world.networks.unblockAll();
-  assert.equal(await world.done(passedOn), "timed_out");
+  assert.equal(await world.done(forwarded), "timed_out");
 });

@@ -12,11 +12,11 @@ import { batchOf, SETTINGS } from "../storage/log_fixture.ts";
 import { bytesOf, pairsOf, putText } from "../storage/lsm_fixture.ts";
 
 const clock = new ManualClock();
-const turns = async (): Promise<void> => {
-  for (let turn = 0; turn < 50; turn++) await new Promise<void>((resolve) => void setImmediate(resolve));
+const drainEventLoop = async (): Promise<void> => {
+  for (let tick = 0; tick < 50; tick++) await new Promise<void>((resolve) => void setImmediate(resolve));
 };
 const directoryId = formatUuid(Uint8Array.from({ length: 16 }, (_, at) => at + 1));
-const treeOn = (disk: FaultyDisk, id = directoryId): SharedLsmStore =>
+const lsmOn = (disk: FaultyDisk, id = directoryId): SharedLsmStore =>
   new SharedLsmStore({ disk, clock, path: "/data", directoryId: id });
 
 async function newDisk(): Promise<FaultyDisk> {
@@ -26,66 +26,66 @@ async function newDisk(): Promise<FaultyDisk> {
   return disk;
 }
 
-test("a node's tree is made when somebody needs it, once, and found again", async () => {
+test("SharedLsmStore is created once on first use and reopened later", async () => {
   const disk = await newDisk();
-  const unused = treeOn(disk);
+  const unused = lsmOn(disk);
   await unused.openExisting();
   assert.equal(unused.existing, null);
   await unused.close();
   assert.deepEqual(await disk.list("/data"), []);
   assert.deepEqual(disk.openFiles, 0);
 
-  const tree = treeOn(disk);
-  const [first, second] = await Promise.all([tree.store(), tree.store()]);
+  const lsm = lsmOn(disk);
+  const [first, second] = await Promise.all([lsm.store(), lsm.store()]);
   assert.equal(first, second);
-  assert.equal(tree.existing, first);
+  assert.equal(lsm.existing, first);
   await putText(first, "a", "1");
-  await tree.close();
-  await assert.rejects(tree.store(), /closed/);
+  await lsm.close();
+  await assert.rejects(lsm.store(), /closed/);
   assert.equal(disk.openFiles, 0);
 
-  const again = treeOn(disk);
-  await again.openExisting();
-  assert.deepEqual(await pairsOf(again.existing!), ["a=1"]);
-  await again.close();
+  const reopened = lsmOn(disk);
+  await reopened.openExisting();
+  assert.deepEqual(await pairsOf(reopened.existing!), ["a=1"]);
+  await reopened.close();
 });
 
-test("a tree that is damaged, or another directory's, is told and never replaced by a new one", async () => {
+test("SharedLsmStore reports a corrupt or foreign store and does not replace it", async () => {
   const disk = await newDisk();
-  const made = treeOn(disk);
-  await putText(await made.store(), "a", "1");
-  await made.close();
+  const created = lsmOn(disk);
+  await putText(await created.store(), "a", "1");
+  await created.close();
 
-  const foreign = treeOn(disk.crash("kill"), formatUuid(new Uint8Array(16).fill(9)));
+  const foreign = lsmOn(disk.crash("kill"), formatUuid(new Uint8Array(16).fill(9)));
   await foreign.openExisting();
   assert.equal(foreign.existing, null);
   assert.match(foreign.failure!.message, /MANIFEST/);
 
-  const damaged = disk.crash("kill");
-  await damaged.remove("/data/tree/MANIFEST");
-  const tree = treeOn(damaged);
-  await tree.openExisting();
-  assert.match(tree.failure!.message, /the manifest is missing/);
-  await assert.rejects(tree.store(), tree.failure!);
-  await tree.close();
-  assert.equal(damaged.openFiles, 0);
+  const corruptDisk = disk.crash("kill");
+  await corruptDisk.remove("/data/tree/MANIFEST");
+  const lsm = lsmOn(corruptDisk);
+  await lsm.openExisting();
+  assert.match(lsm.failure!.message, /the manifest is missing/);
+  await assert.rejects(lsm.store(), lsm.failure!);
+  await lsm.close();
+  assert.equal(corruptDisk.openFiles, 0);
 });
 
-test("a tree that could not be made on a full disk is made when there is room", async () => {
+test("SharedLsmStore retries its creation after a full disk", async () => {
   const disk = await newDisk();
-  const tree = treeOn(disk);
+  const lsm = lsmOn(disk);
   disk.failNext("write", "no_space");
-  await assert.rejects(tree.store(), /cannot be opened: .*no.space/);
-  assert.equal(tree.failure, null);
-  await putText(await tree.store(), "a", "1");
-  await tree.close();
+  await assert.rejects(lsm.store(), /cannot be opened: .*no.space/);
+  assert.equal(lsm.failure, null);
+  await putText(await lsm.store(), "a", "1");
+  await lsm.close();
   assert.equal(disk.openFiles, 0);
 });
 
-test("partitions that are flushed at once share a sync of the node's tree", async () => {
+test("SharedLsmStore shares one sync among partitions that flush concurrently", async () => {
   const disk = await newDisk();
-  const tree = treeOn(disk);
-  const store = await tree.store();
+  const lsm = lsmOn(disk);
+  const store = await lsm.store();
   const topicId = bytesOf("0123456789abcdef");
   const budgets = { tail: new TailCacheBudget(0), producers: new ProducerBudget() };
   const logs = await Promise.all(
@@ -98,24 +98,24 @@ test("partitions that are flushed at once share a sync of the node's tree", asyn
   for (const log of logs) log.appendAsLeader(batchOf(1), 0);
   await Promise.all(logs.map((log) => log.flush()));
   assert.ok(disk.count("sync", ".log") - before <= 3, `${disk.count("sync", ".log") - before} syncs`);
-  const durable = treeOn(disk.crash("lost"));
+  const durable = lsmOn(disk.crash("lost"));
   await durable.openExisting();
   assert.equal((await pairsOf(durable.existing!)).length, 2 * 500);
 });
 
-test("a flush that begins to fail is told, once for all its tries, and again when it fails anew", async () => {
+test("SharedLsmStore reports a failing flush once across retries, and again for a later failure", async () => {
   const disk = await newDisk();
-  const told: string[] = [];
+  const errors: string[] = [];
   const time = new ManualClock();
-  const tree = new SharedLsmStore({
+  const lsm = new SharedLsmStore({
     disk,
     clock: time,
     path: "/data",
     directoryId,
     memtableBytes: LIMITS.lsmMemtableBytesMin,
-    onError: (error) => told.push(error.message),
+    onError: (error) => errors.push(error.message),
   });
-  const store = await tree.store();
+  const store = await lsm.store();
   let number = 0;
   const fillMemtable = async (): Promise<void> => {
     const { immutableMemtables: before, tables } = store.stats();
@@ -126,18 +126,18 @@ test("a flush that begins to fail is told, once for all its tries, and again whe
   disk.failNext("write", "no_space", { suffix: ".sst.tmp" });
   disk.failNext("write", "no_space", { suffix: ".sst.tmp" });
   await fillMemtable();
-  await turns();
-  assert.equal(told.length, 1);
-  assert.match(told[0]!, /no space/);
+  await drainEventLoop();
+  assert.equal(errors.length, 1);
+  assert.match(errors[0]!, /no space/);
   time.advance(1_000);
-  await turns();
-  assert.deepEqual([told.length, store.stats().tables], [1, 0]);
+  await drainEventLoop();
+  assert.deepEqual([errors.length, store.stats().tables], [1, 0]);
   time.advance(1_000);
-  await turns();
-  assert.deepEqual([told.length, store.stats().tables], [1, 1]);
+  await drainEventLoop();
+  assert.deepEqual([errors.length, store.stats().tables], [1, 1]);
   disk.failNext("write", "no_space", { suffix: ".sst.tmp" });
   await fillMemtable();
-  await turns();
-  assert.equal(told.length, 2);
-  await tree.close();
+  await drainEventLoop();
+  assert.equal(errors.length, 2);
+  await lsm.close();
 });

@@ -2,12 +2,12 @@ import { systemClock } from "../../adapters/node/clock.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 
 const TICK_MS = 5;
-/** One turn of the event loop counts for at most so long. */
+/** One event-loop tick advances the clock by at most this much. */
 const TURN_MS_MAX = 20;
 
 /**
- * The machine's time without the stalls of this process. Nodes that share a process stall together. By the real clock
- * each would then take the others for dead, and a busy machine would cause elections. It keeps the process alive.
+ * The system clock with this process's stalls removed. Nodes in one process stall together, so by the real clock they
+ * would consider each other dead, and a busy host would cause elections. Keeps the process alive until disposed.
  */
 export class SteadyClock implements Clock, Disposable {
   #tickMs = systemClock.monotonicMs();
@@ -37,7 +37,7 @@ export class SteadyClock implements Clock, Disposable {
     return () => cancel();
   }
 
-  /** Timers that are left end by the real clock. */
+  /** Remaining timers then fire by the real clock. */
   [Symbol.dispose](): void {
     clearInterval(this.#ticks);
     this.#turnMsMax = Infinity;

@@ -1,4 +1,4 @@
-/** Fear: what a majority had is lost, doubled or reordered when leaders change, over real logs and disks. */
+/** Verifies, on real logs, that leader changes do not lose, duplicate or reorder committed records. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -19,17 +19,17 @@ async function run(nodes: ThreeNodes, random: SeededRandom): Promise<void> {
     else if (draw < 50 && nodes.up.length > 1) {
       nodes.crash(random.pick(nodes.up), random.pick(["kill", "lost", "some"] as const));
     } else if (draw < 60 && nodes.down.length > 0) await nodes.startNode(random.pick(nodes.down));
-    else if (draw < 63) nodes.cut(random.pick([1, 2, 3]));
+    else if (draw < 63) nodes.isolate(random.pick([1, 2, 3]));
     else if (draw < 70) nodes.heal();
     else if (draw < 75) nodes.trim();
     else if (draw < 80 && nodes.isHealthy) await nodes.lose();
-    else if (draw < 88 && nodes.isHealthy) await nodes.move();
+    else if (draw < 88 && nodes.isHealthy) await nodes.reassign();
     await nodes.pass(random.pick([1, 10, 50, 50, 400]));
   }
   await nodes.settle();
 }
 
-test("a replica that lacks records is out of sync after a while, and in sync when it has them", async () => {
+test("a lagging replica leaves the ISR after replicaLagMsMax and rejoins when it has caught up", async () => {
   const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(1));
   await nodes.start();
   await nodes.settle();
@@ -47,7 +47,7 @@ test("a replica that lacks records is out of sync after a while, and in sync whe
 });
 
 for (const engine of ENGINES) {
-  test(`three replicas with ${engine.name} keep what was acknowledged, from ${SEEDS} seeds`, async () => {
+  test(`three replicas (${engine.name}) keep all acknowledged records under random faults, ${SEEDS} seeds`, async () => {
     let [acknowledged, losses, moves] = [0, 0, 0];
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const random = new SeededRandom(seed);
@@ -62,16 +62,16 @@ for (const engine of ENGINES) {
       moves += nodes.moves;
     }
     assert.ok(acknowledged > 5 * SEEDS, `${acknowledged} batches were acknowledged`);
-    assert.ok(losses > 0 && moves > 0, `${losses} replicas were lost, ${moves} have moved`);
+    assert.ok(losses > 0 && moves > 0, `${losses} replicas were lost, ${moves} were reassigned`);
   });
 }
 
-test("a group of three acknowledges when two have it, and goes on when its leader's process ends", async () => {
+test("a group of three commits with two replicas and fails over quickly when its leader exits", async () => {
   const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(1));
   await nodes.start();
   while (nodes.leader === null) await nodes.pass(50, true);
   const first = nodes.leader;
-  nodes.cut([1, 2, 3].find((node) => node !== first)!);
+  nodes.isolate([1, 2, 3].find((node) => node !== first)!);
   nodes.append();
   while (nodes.acknowledged.length < 1) await nodes.pass(1, true);
   nodes.heal();
@@ -87,7 +87,7 @@ test("a group of three acknowledges when two have it, and goes on when its leade
 });
 
 for (const engine of ENGINES) {
-  test(`${engine.name}: a replica that lost its disk is made again from the others, and votes again`, async () => {
+  test(`a replica (${engine.name}) that lost its disk is rebuilt from its peers and votes again`, async () => {
     const nodes = new ThreeNodes(engine, new SeededRandom(4));
     await nodes.start();
     while (!nodes.isHealthy) await nodes.pass(50, true);
@@ -101,7 +101,7 @@ for (const engine of ENGINES) {
     await nodes.lose(first);
     assert.equal(nodes.hasCaughtUp(first), false);
     while (!nodes.isHealthy) await nodes.pass(50, true);
-    // With one of the others gone, too, nothing can be acknowledged without it.
+    // With another node down, nothing can be acknowledged without the rebuilt replica.
     nodes.crash([1, 2, 3].find((node) => node !== first)!, "lost");
     const { length } = nodes.acknowledged;
     while (nodes.leader === null) await nodes.pass(50, true);
@@ -111,9 +111,9 @@ for (const engine of ENGINES) {
   });
 }
 
-test("a replica that stood alone becomes one of three while it is written to", async () => {
+test("a single replica expands to three under writes", async () => {
   const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(5));
-  await nodes.startAlone();
+  await nodes.startSingleNode();
   for (let count = 0; count < 30; count += 1) {
     if (count === 10) await nodes.grow();
     nodes.append();
@@ -125,46 +125,46 @@ test("a replica that stood alone becomes one of three while it is written to", a
   await nodes.settle();
 });
 
-test("a replica that comes back has caught up when it has what the others have committed", async () => {
+test("hasCaughtUp becomes true when a restarted replica reaches the commit offset or finds no leader", async () => {
   const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(3));
   await nodes.start();
   while (nodes.leader === null) await nodes.pass(50, true);
-  const away = [1, 2, 3].find((node) => node !== nodes.leader)!;
-  nodes.crash(away, "kill");
+  const downNode = [1, 2, 3].find((node) => node !== nodes.leader)!;
+  nodes.crash(downNode, "kill");
   nodes.append();
   while (nodes.acknowledged.length < 1) await nodes.pass(1, true);
-  await nodes.startNode(away);
+  await nodes.startNode(downNode);
   const { committedOffset } = nodes.logOf(nodes.leader);
-  while (!nodes.hasCaughtUp(away)) {
-    assert.ok(nodes.logOf(away).committedOffset < committedOffset);
+  while (!nodes.hasCaughtUp(downNode)) {
+    assert.ok(nodes.logOf(downNode).committedOffset < committedOffset);
     await nodes.pass(1, true);
   }
-  assert.equal(nodes.logOf(away).committedOffset, committedOffset);
-  // Without the others there is nobody to catch up with.
-  nodes.crash(away, "kill");
-  await nodes.startNode(away);
-  nodes.cut(away);
+  assert.equal(nodes.logOf(downNode).committedOffset, committedOffset);
+  // A partitioned replica has no leader to catch up with.
+  nodes.crash(downNode, "kill");
+  await nodes.startNode(downNode);
+  nodes.isolate(downNode);
   await nodes.pass(LIMITS.raftElectionMs, true);
-  assert.equal(nodes.hasCaughtUp(away), false);
+  assert.equal(nodes.hasCaughtUp(downNode), false);
   await nodes.pass(LIMITS.raftElectionMs, true);
-  assert.equal(nodes.hasCaughtUp(away), true);
+  assert.equal(nodes.hasCaughtUp(downNode), true);
 });
 
 for (const engine of ENGINES) {
-  test(`${engine.name}: a replica that was away while the log start moved begins where the log begins now`, async () => {
+  test(`a replica (${engine.name}) that is behind the log start offset restarts from a snapshot`, async () => {
     const nodes = new ThreeNodes(engine, new SeededRandom(2));
     await nodes.start();
     while (nodes.leader === null) await nodes.pass(50, true);
-    const away = [1, 2, 3].find((node) => node !== nodes.leader)!;
-    nodes.crash(away, "lost");
+    const downNode = [1, 2, 3].find((node) => node !== nodes.leader)!;
+    nodes.crash(downNode, "lost");
     for (let count = 0; count < 30; count += 1) {
       nodes.append();
       await nodes.pass(10, true);
     }
     nodes.trim();
     await nodes.pass(300, true);
-    await nodes.startNode(away);
+    await nodes.startNode(downNode);
     await nodes.settle();
-    assert.ok(nodes.logOf(away).resets > 0, "it has begun anew");
+    assert.ok(nodes.logOf(downNode).resets > 0, "the log should have been reset");
   });
 }

@@ -1,9 +1,10 @@
 /**
- * Three replicas of one partition, each with its own disk, log and votes, joined by a network that a seed decides about.
- * Replicas can be lost, and move to two other nodes. Everything but network and time is what a broker runs.
+ * Three replicas of one partition, each with its own disk, log and vote store, connected by a seeded faulty network.
+ * Replicas can be lost or reassigned to two spare nodes. Everything except the network and the clock is production
+ * code.
  */
 import assert from "node:assert/strict";
-import { setImmediate as nextPartition } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
@@ -23,7 +24,7 @@ const NODES: readonly NodeId[] = [1, 2, 3];
 const SPARE_NODES: readonly NodeId[] = [4, 5];
 const LOG_SETTINGS = { segmentBytes: 800, indexIntervalBytes: 100 };
 
-/** Votes that survive a crash once they were stored. One of ten cannot be stored, as on a disk that is full. */
+/** A vote store that survives crashes. One in ten writes fails, as on a full disk. */
 class Votes implements VoteStore {
   readonly #stored = new Map<string, StoredReplica>();
   readonly #random: SeededRandom;
@@ -37,13 +38,13 @@ class Votes implements VoteStore {
   }
 
   async put(group: string, replica: StoredReplica): Promise<void> {
-    await nextPartition();
+    await nextTick();
     if (this.#random.below(10) === 0) throw new PlatformError("no_space", "write", "votes");
     this.#stored.set(group, replica);
   }
 
-  /** A replica that others have: there was none here, or it is lost. */
-  begin(group: string): void {
+  /** Initializes the state of a replica that is added to an existing group or recreated after a loss. */
+  initialize(group: string): void {
     this.#stored.set(group, newReplica({ uint32: () => this.#random.uint32() }));
   }
 }
@@ -76,15 +77,15 @@ export class ThreeNodes {
   readonly #disks = new Map<NodeId, FaultyDisk>();
   readonly #votes = new Map<NodeId, Votes>();
   readonly #running = new Map<NodeId, RunningNode>();
-  /** The nodes that should have replicas. */
+  /** The assigned nodes. */
   #members = NODES;
-  /** Nodes that hear and reach nobody. */
-  readonly #cut = new Set<NodeId>();
-  #flight: Frame[] = [];
+  /** Nodes that are partitioned from all others. */
+  readonly #isolated = new Set<NodeId>();
+  #inFlight: Frame[] = [];
   #seed = 0;
-  /** What the newest leader has shown as the log's start. */
-  #shown = { epoch: 0, startOffset: 0 };
-  /** Nobody has asked for more to be forgotten. */
+  /** The log start offset that the latest leader has exposed. */
+  #exposed = { epoch: 0, startOffset: 0 };
+  /** The highest offset of any trim request. */
   #trimmedTo = 0;
 
   readonly #settings: Partial<LogSettings>;
@@ -100,7 +101,7 @@ export class ThreeNodes {
     for (const node of NODES) await this.startNode(node);
   }
 
-  /** Whether those that should have replicas are the voters, and all of them run and have everything. */
+  /** Whether the assigned nodes are the voters, and all of them are running and have the entire log. */
   get isHealthy(): boolean {
     const leader = this.#running.get(this.leader ?? 0);
     const members = leader?.replica.members;
@@ -111,41 +112,41 @@ export class ThreeNodes {
     );
   }
 
-  /** One node alone, which never had another. */
-  async startAlone(): Promise<void> {
+  /** Starts a single, unreplicated node. */
+  async startSingleNode(): Promise<void> {
     this.#members = [1];
     await this.startNode(1);
   }
 
-  /** The node that stands alone gets company. */
+  /** Expands the single node to three. */
   async grow(): Promise<void> {
     this.#members = NODES;
     this.#running.get(1)!.replica.setMembers(NODES);
-    for (const node of [2, 3]) await this.#begin(node);
+    for (const node of [2, 3]) await this.#startEmpty(node);
   }
 
-  /** A replica is gone with its disk, and begins again. Only to be called when all is whole. */
+  /** Destroys a replica with its disk and restarts it empty. Requires `isHealthy`. */
   async lose(node: NodeId = this.#random.pick(this.#members)): Promise<void> {
     this.losses += 1;
     this.crash(node, "lost");
-    await this.#begin(node);
+    await this.#startEmpty(node);
   }
 
-  /** One of the replicas moves to a node that has none. Only to be called when all is whole. */
-  async move(): Promise<void> {
+  /** Reassigns one replica to a node that has none. Requires `isHealthy`. */
+  async reassign(): Promise<void> {
     this.moves += 1;
     const from = this.#random.pick(this.#members);
     const to = this.#random.pick([...NODES, ...SPARE_NODES].filter((node) => !this.#members.includes(node)));
     if (this.#running.has(to)) this.crash(to, "lost");
     this.#members = this.#members.map((node) => node === from ? to : node);
     for (const { replica } of this.#running.values()) replica.setMembers(this.#members);
-    await this.#begin(to);
+    await this.#startEmpty(to);
   }
 
-  async #begin(node: NodeId): Promise<void> {
+  async #startEmpty(node: NodeId): Promise<void> {
     this.#disks.delete(node);
     const votes = new Votes(this.#random);
-    votes.begin(GROUP);
+    votes.initialize(GROUP);
     this.#votes.set(node, votes);
     await this.startNode(node);
   }
@@ -170,14 +171,16 @@ export class ThreeNodes {
       hasCapacity: () => true,
       send: (to: NodeId, slices: readonly Uint8Array[]) => {
         const bytes = Uint8Array.from(slices.flatMap((slice) => [...slice]));
-        if (this.#running.has(node)) this.#flight.push({ from: node, to, bytes });
+        if (this.#running.has(node)) this.#inFlight.push({ from: node, to, bytes });
       },
     };
     const random = { uint32: () => this.#random.uint32(), fill: () => {} };
     const driver = new RaftDriver({ node, clock, random, votes, peers });
     const join = (nodes: readonly NodeId[]) =>
       nodes.length === 1 ? null : driver.join({ id: GROUP, name: GROUP }, log, nodes, [1]);
-    const rule = this.#members.length === 1 ? null : driver.join({ id: GROUP, name: GROUP }, log, this.#members);
+    const commitPolicy = this.#members.length === 1
+      ? null
+      : driver.join({ id: GROUP, name: GROUP }, log, this.#members);
     const settings = { durability: "fsync", log: { ...SETTINGS, ...this.#settings } } as const;
     const replica = new LocalReplica(log, {
       node,
@@ -187,25 +190,25 @@ export class ThreeNodes {
       settings,
       flushIntervalMs: 1,
       join,
-      ...(rule === null ? {} : { rule }),
+      ...(commitPolicy === null ? {} : { commitPolicy }),
     });
     this.#running.set(node, { driver, log, replica });
   }
 
-  /** The process ends, or the machine loses its power. */
+  /** Simulates a process kill or a power loss. */
   crash(node: NodeId, mode: CrashMode): void {
     this.#running.get(node)!.driver.close();
     this.#running.delete(node);
     this.#disks.set(node, this.#disks.get(node)!.crash(mode, this.#random));
-    for (const [other, { driver }] of this.#running) if (!this.#cut.has(other)) driver.nodeStopped(node);
+    for (const [other, { driver }] of this.#running) if (!this.#isolated.has(other)) driver.nodeStopped(node);
   }
 
-  cut(node: NodeId): void {
-    this.#cut.add(node);
+  isolate(node: NodeId): void {
+    this.#isolated.add(node);
   }
 
   heal(): void {
-    this.#cut.clear();
+    this.#isolated.clear();
   }
 
   replicaOf(node: NodeId): LocalReplica {
@@ -224,7 +227,7 @@ export class ThreeNodes {
     return this.up.find((node) => this.#running.get(node)!.replica.isLeader) ?? null;
   }
 
-  /** Sends a batch to whoever takes it. Its fate is noted when it is known. */
+  /** Appends a batch on the first node that accepts it, and records its acknowledgement. */
   append(): void {
     const batch = batchOf(this.#seed++, { records: 1 + this.#random.below(3) });
     const text = textOf(batch.payload);
@@ -239,7 +242,7 @@ export class ThreeNodes {
     }
   }
 
-  /** Lets the leader forget records below an offset that is committed: up to 12 before the end. */
+  /** Trims the leader's log to a random offset within 12 of the high watermark. */
   trim(): void {
     const replica = this.leader === null ? null : this.#running.get(this.leader)!.replica;
     if (replica === null) return;
@@ -248,35 +251,38 @@ export class ThreeNodes {
     replica.trimBefore(offset).catch(() => {});
   }
 
-  /** Lets so much time pass, and delivers, loses, doubles or holds back what is on its way. */
+  /** Advances the clock, and delivers, drops, duplicates or delays the frames in flight. */
   async pass(ms: number, isReliable = false): Promise<void> {
     this.clock.advance(ms);
-    for (let turns = 0; turns < 3; turns += 1) {
-      await nextPartition();
-      const flight = this.#flight;
-      this.#flight = [];
-      for (const frame of flight) {
-        const fate = isReliable ? 99 : this.#random.below(100);
-        if (this.#cut.has(frame.from) || this.#cut.has(frame.to) || fate < 4) continue;
-        if (fate < 10) this.#flight.push(frame);
+    for (let ticks = 0; ticks < 3; ticks += 1) {
+      await nextTick();
+      const inFlight = this.#inFlight;
+      this.#inFlight = [];
+      for (const frame of inFlight) {
+        const roll = isReliable ? 99 : this.#random.below(100);
+        if (this.#isolated.has(frame.from) || this.#isolated.has(frame.to) || roll < 4) continue;
+        if (roll < 10) this.#inFlight.push(frame);
         else this.#running.get(frame.to)?.driver.receive(frame.from, frame.bytes.slice());
-        if (fate < 6) this.#running.get(frame.to)?.driver.receive(frame.from, frame.bytes.slice());
+        if (roll < 6) this.#running.get(frame.to)?.driver.receive(frame.from, frame.bytes.slice());
         this.#checkStart();
       }
     }
   }
 
-  /** What was gone for a client never comes back, whoever leads. */
+  /** Asserts that the log start offset visible to clients never decreases across leaders. */
   #checkStart(): void {
     for (const { replica: { isLeader, epoch, startOffset } } of this.#running.values()) {
-      if (!isLeader || epoch < this.#shown.epoch) continue;
-      const before = this.#shown;
-      assert.ok(startOffset >= before.startOffset, `the log began at ${before.startOffset}, and now at ${startOffset}`);
-      this.#shown = { epoch, startOffset };
+      if (!isLeader || epoch < this.#exposed.epoch) continue;
+      const before = this.#exposed;
+      assert.ok(
+        startOffset >= before.startOffset,
+        `the log start offset decreased from ${before.startOffset} to ${startOffset}`,
+      );
+      this.#exposed = { epoch, startOffset };
     }
   }
 
-  /** All are well again, and have the same log with everything that was acknowledged. */
+  /** Ends all faults and asserts that all replicas converge on a log with every acknowledged record. */
   async settle(): Promise<void> {
     this.heal();
     for (const node of this.down) await this.startNode(node);
@@ -285,14 +291,14 @@ export class ThreeNodes {
       const end = logs[0]!.endOffset;
       return this.isHealthy && logs.every((log) => log.committedOffset === end && log.endOffset === end);
     };
-    // A leader with an empty log has nothing that would cut what others have behind it.
+    // A leader with an empty log has no record that would truncate the followers' extra records.
     while (this.leader === null) await this.pass(50, true);
     this.append();
     for (let rounds = 0; !isEqual() || rounds < 20; rounds += 1) {
-      assert.ok(rounds < 2_000, `the replicas do not become equal: ${this.#describe()}`);
+      assert.ok(rounds < 2_000, `the replicas did not converge: ${this.#describe()}`);
       await this.pass(50, true);
     }
-    // A trim that nobody has acknowledged may have reached one replica alone.
+    // An unacknowledged trim may have reached only one replica.
     const startOffset = Math.max(...this.#members.map((node) => this.logOf(node).startOffset));
     const contents = [];
     for (const node of this.#members) {
@@ -300,17 +306,17 @@ export class ThreeNodes {
     }
     assert.ok(
       startOffset <= this.#trimmedTo,
-      `the log begins at ${startOffset}, and was trimmed to ${this.#trimmedTo}`,
+      `the log starts at ${startOffset}, but was only trimmed to ${this.#trimmedTo}`,
     );
     assert.deepEqual(contents[1], contents[0]);
     assert.deepEqual(contents[2], contents[0]);
     const byOffset = new Map(contents[0]!.map(({ first, text }) => [first, text]));
     for (const { first, text } of this.acknowledged) {
       if (first < startOffset) continue;
-      assert.equal(byOffset.get(first), text, `what was acknowledged at offset ${first} is there`);
+      assert.equal(byOffset.get(first), text, `the acknowledged batch at offset ${first} is missing or different`);
     }
     const texts = contents[0]!.map(({ text }) => text).filter((text) => text !== "");
-    assert.equal(new Set(texts).size, texts.length, "no batch is there twice");
+    assert.equal(new Set(texts).size, texts.length, "a batch is duplicated");
   }
 
   #describe(): string {
@@ -333,7 +339,7 @@ async function contentOf(replica: LocalReplica, from: number): Promise<Acknowled
       }
       next = batch.endOffset;
     }
-    assert.ok(batches.length > 0, `nothing at offset ${next}`);
+    assert.ok(batches.length > 0, `no batch at offset ${next}`);
   }
   return found;
 }

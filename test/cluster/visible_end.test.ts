@@ -5,7 +5,7 @@ import type { Broker } from "../../src/broker/broker.ts";
 import type { FetchedPartition, FetchPartition, ProduceOptions } from "../../src/partitions/types.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { valuesOf } from "../broker/broker_fixture.ts";
-import { type OperatedNode, OperatedWorld } from "./operator_fixture.ts";
+import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
 
 const NODES = "n1:9092,n2:9092,n3:9092";
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
@@ -14,12 +14,12 @@ const SETTINGS = { segmentBytesMin: 1, retentionCheckMs: 500, compactionCheckMs:
 const encoder = new TextEncoder();
 
 /** Three nodes with the single-partition topic `orders`. */
-class OrdersCluster extends OperatedWorld {
+class OrdersCluster extends OperatorFixture {
   #nodes!: Record<number, OperatedNode>;
 
   static async start(engine: StorageEngine, config: Record<string, string> = {}): Promise<OrdersCluster> {
     const cluster = new OrdersCluster();
-    cluster.#nodes = await cluster.found(NODES, SETTINGS);
+    cluster.#nodes = await cluster.bootstrap(NODES, SETTINGS);
     const options = { assignment: [[1, 2, 3]], config: { "storage.engine": engine, ...config } };
     await cluster.done(cluster.#nodes[1]!.broker.routed.createTopic("orders", options));
     await cluster.#untilLeader();

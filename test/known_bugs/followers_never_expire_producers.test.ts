@@ -8,7 +8,7 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { type OperatedNode, OperatedWorld } from "../cluster/operator_fixture.ts";
+import { type OperatedNode, OperatorFixture } from "../cluster/operator_fixture.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
 
 const HOSTS = "n1,n2,n3";
@@ -19,8 +19,8 @@ test("a cluster with a limit of 300 producers accepts 30 new producers every day
   const { producerIdExpirationMs, producerIdleMsMin, brokerProducersMax } = LIMITS;
   Object.assign(LIMITS, { producerIdExpirationMs: 20_000, producerIdleMsMin: 1_000, brokerProducersMax: 300 });
   try {
-    const world = new OperatedWorld();
-    const nodes: OperatedNode[] = Object.values(await world.found(HOSTS, SETTINGS)).slice(1);
+    const world = new OperatorFixture();
+    const nodes: OperatedNode[] = Object.values(await world.bootstrap(HOSTS, SETTINGS)).slice(1);
     await world.done(nodes[0]!.broker.routed.createTopic("orders", { partitions: 3 }));
     await world.pass(2_000);
     let id = 0;

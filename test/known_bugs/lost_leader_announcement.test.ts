@@ -5,13 +5,13 @@
  */
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { OperatedWorld } from "../cluster/operator_fixture.ts";
+import { OperatorFixture } from "../cluster/operator_fixture.ts";
 
 test("a node without a replica learns of a new leader that is elected while its peer queue is full", {
   todo: true,
 }, async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("n1,n2,n3,n4");
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3,n4");
   const { broker } = nodes[2];
   await world.done(broker.routed.createTopic("idle", { assignment: [[1, 2, 3]] }));
   await world.done(broker.routed.createTopic("bulk", { assignment: new Array(12).fill([2, 3, 4]) }));

@@ -6,11 +6,11 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import { ReplicatedLog } from "../../src/cluster/replicated_log.ts";
-import { OperatedWorld } from "../cluster/operator_fixture.ts";
+import { OperatorFixture } from "../cluster/operator_fixture.ts";
 
 test("a leader builds no snapshots for an unreachable follower", { todo: true }, async () => {
-  const world = new OperatedWorld();
-  const nodes = await world.found("n1,n2,n3", { retentionCheckMs: 1_000 });
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3", { retentionCheckMs: 1_000 });
   const { broker } = nodes[1];
   await world.done(broker.routed.createTopic("events", { assignment: [[1, 2, 3]] }));
   await world.pass(1_000);

@@ -5,7 +5,7 @@
  */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
-import { type OperatedNode, OperatedWorld } from "../cluster/operator_fixture.ts";
+import { type OperatedNode, OperatorFixture } from "../cluster/operator_fixture.ts";
 
 const key = Uint8Array.of(1);
 
@@ -19,8 +19,8 @@ const get = ({ broker }: OperatedNode) => broker.keys.lookUp({ topic: "users", k
 test("key lookup on a partitioned leader does not return an overwritten value", { todo: true }, async () => {
   const staleSeeds: number[] = [];
   for (let seed = 1; seed <= 20; seed++) {
-    const world = new OperatedWorld(seed);
-    const nodes = Object.values(await world.found("a,b,c")).slice(1);
+    const world = new OperatorFixture(seed);
+    const nodes = Object.values(await world.bootstrap("a,b,c")).slice(1);
     await world.done(nodes[0]!.broker.routed.createTopic("users", { config: { "cleanup.policy": "compact" } }));
     await world.pass(1_000);
     const isLeader = (node: OperatedNode) =>

@@ -10,7 +10,7 @@ import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
-import { type OperatedNode, OperatedWorld } from "../cluster/operator_fixture.ts";
+import { type OperatedNode, OperatorFixture } from "../cluster/operator_fixture.ts";
 import { addressesOf } from "../server/peers/peer_world.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
@@ -18,7 +18,7 @@ test(
   "tiered storage retention deletes nothing when the leader's clock is eight days ahead",
   { todo: true },
   async () => {
-    const world = new OperatedWorld();
+    const world = new OperatorFixture();
     const store = new SimulatedStore(world.scheduler);
     const nodes = ["n1", "n2", "n3"].map((host) => {
       const node: OperatedNode = {

@@ -14,7 +14,7 @@ const LSM = { config: { "storage.engine": "lsm" } } as const;
 
 async function failsWith(code: ErrorCode, work: Promise<unknown>): Promise<SentinelError> {
   const error = await work.then(() => null, (thrown: unknown) => thrown);
-  assert.ok(error instanceof SentinelError, `wanted ${code}, got ${error}`);
+  assert.ok(error instanceof SentinelError, `expected ${code}, got ${error}`);
   assert.equal(error.code, code, error.message);
   return error;
 }
@@ -23,11 +23,11 @@ function engineOf(broker: Broker, topic: string): string | null {
   return broker.describeTopicConfig(topic)!.find(({ name }) => name === "storage.engine")!.value;
 }
 
-test("a topic in the tree is described as such, has no directory, and is there after a restart and a power loss", async () => {
+test("storage.engine=lsm: a topic reports its engine, has no directory, and survives a restart and a power loss", async () => {
   const { broker, disk } = await openBroker(LOG);
-  assert.ok(!(await disk.list("/data")).includes("tree"), "a broker that needs no tree has none");
-  const made = await broker.createTopic("orders", { partitions: 2, ...LSM });
-  assert.deepEqual(made.config, { "storage.engine": "lsm" });
+  assert.ok(!(await disk.list("/data")).includes("tree"), "the LSM store must not be created until it is needed");
+  const created = await broker.createTopic("orders", { partitions: 2, ...LSM });
+  assert.deepEqual(created.config, { "storage.engine": "lsm" });
   assert.equal(engineOf(broker, "orders"), "lsm");
   for (let partition = 0; partition < 2; partition++) {
     for (const value of ["a", "b"]) await produce(broker, "orders", `${value}${partition}`, partition);
@@ -37,15 +37,15 @@ test("a topic in the tree is described as such, has no directory, and is there a
   const lost = disk.crash("lost");
   await broker.close();
   for (const after of [disk, lost]) {
-    await using again = await openBroker(LOG, after);
-    assert.deepEqual([again.report.setAside, again.report.offline], [[], []]);
-    assert.equal(engineOf(again.broker, "orders"), "lsm");
-    assert.deepEqual(await values(again.broker, "orders", 1), ["a1", "b1"]);
-    assert.equal(await produce(again.broker, "orders", "c0", 0), 2);
+    await using reopened = await openBroker(LOG, after);
+    assert.deepEqual([reopened.report.setAside, reopened.report.offline], [[], []]);
+    assert.equal(engineOf(reopened.broker, "orders"), "lsm");
+    assert.deepEqual(await values(reopened.broker, "orders", 1), ["a1", "b1"]);
+    assert.equal(await produce(reopened.broker, "orders", "c0", 0), 2);
   }
 });
 
-test("a topic's engine is fixed: a change says both, and one that does not name it keeps it", async () => {
+test("storage.engine cannot be changed: the error names both engines, and other config changes preserve it", async () => {
   await using opened = await openBroker(LOG);
   const { broker } = opened;
   await broker.createTopic("orders", LSM);
@@ -62,7 +62,7 @@ test("a topic's engine is fixed: a change says both, and one that does not name 
   await failsWith("invalid_config", broker.createTopic("other", { config: { "storage.engine": "btree" } }));
 });
 
-test("the broker's default is for new topics: one that is made keeps what it has under another default", async () => {
+test("--storage-engine applies only to new topics; existing topics keep their engine", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({ storageEngine: "lsm" }, disk);
@@ -72,13 +72,13 @@ test("the broker's default is for new topics: one that is made keeps what it has
     assert.deepEqual(opened.broker.describeTopic("segments")!.config, { "storage.engine": "log" });
   }
   for (const storageEngine of ["log", "lsm"] as const) {
-    await using again = await openBroker({ storageEngine }, disk);
-    assert.deepEqual(["tree", "segments"].map((topic) => engineOf(again.broker, topic)), ["lsm", "log"]);
-    for (const topic of ["tree", "segments"]) assert.deepEqual(await values(again.broker, topic), [topic]);
+    await using reopened = await openBroker({ storageEngine }, disk);
+    assert.deepEqual(["tree", "segments"].map((topic) => engineOf(reopened.broker, topic)), ["lsm", "log"]);
+    for (const topic of ["tree", "segments"]) assert.deepEqual(await values(reopened.broker, topic), [topic]);
   }
 });
 
-test("of a deleted topic nothing stays in the tree, and one of the same name begins empty", async () => {
+test("LSM topic deletion removes all data, and a recreated topic starts empty", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(LOG, disk);
   await broker.createTopic("kept", LSM);
@@ -92,12 +92,12 @@ test("of a deleted topic nothing stays in the tree, and one of the same name beg
   assert.deepEqual(await topicIdsIn(disk), known);
 });
 
-test("a start removes the remains of a deleted or never announced topic", async () => {
+test("LSM startup removes the data of deleted and never committed topics", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(LOG, disk);
   await broker.createTopic("orders", { partitions: 2, ...LSM });
   await produce(broker, "orders", "old", 0);
-  const gone = broker.describeTopic("orders")!.topicId;
+  const deletedId = broker.describeTopic("orders")!.topicId;
   const images: FaultyDisk[] = [];
   disk.after = () => images.push(disk.crash("kill"), disk.crash("lost"));
   await broker.deleteTopic("orders");
@@ -106,16 +106,16 @@ test("a start removes the remains of a deleted or never announced topic", async 
   const late = broker.describeTopic("late")!.topicId;
   assert.ok(images.length > 10);
   for (const image of images) {
-    const again = await openBroker(LOG, image);
-    assert.deepEqual([again.report.setAside, again.report.offline], [[], []]);
-    const known = again.broker.topicNames().map((name) => again.broker.describeTopic(name)!.topicId).sort();
-    await again.broker.close();
-    assert.ok(known.every((id) => id === gone || id === late));
+    const reopened = await openBroker(LOG, image);
+    assert.deepEqual([reopened.report.setAside, reopened.report.offline], [[], []]);
+    const known = reopened.broker.topicNames().map((name) => reopened.broker.describeTopic(name)!.topicId).sort();
+    await reopened.broker.close();
+    assert.ok(known.every((id) => id === deletedId || id === late));
     assert.deepEqual(await topicIdsIn(image), known);
   }
 });
 
-test("a delete that the tree refuses has happened, and the next start removes what is left", async () => {
+test("LSM topic deletion succeeds despite a failed write, and the next startup removes the data", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(LOG, disk);
   await broker.createTopic("orders", LSM);
@@ -134,7 +134,7 @@ test("a delete that the tree refuses has happened, and the next start removes wh
   await broker.close();
 });
 
-test("records of a topic id that the metadata do not know stay, are told, and are not in the way", async () => {
+test("LSM startup retains and reports the data of a topic id that is not in the metadata", async () => {
   const disk = new FaultyDisk();
   const before = await openBroker(LOG, disk);
   await before.broker.createTopic("orders", LSM);
@@ -145,54 +145,54 @@ test("records of a topic id that the metadata do not know stay, are told, and ar
   await produce(later.broker, "forgotten", "value");
   const { topicId } = later.broker.describeTopic("forgotten")!;
   await later.broker.close();
-  // The metadata log of before, beside the tree of after.
+  // Combine the older metadata log with the newer LSM store.
   for (const name of await older.list("/data/__cluster_metadata-0")) {
     const path = `/data/__cluster_metadata-0/${name}`;
     disk.put(path, older.bytesOf(path));
   }
   for (let start = 0; start < 2; start++) {
-    await using again = await openBroker(LOG, disk);
-    assert.deepEqual(again.report.setAside, [`tree/${topicId}-0`]);
-    assert.deepEqual(again.broker.topicNames(), ["orders"]);
+    await using reopened = await openBroker(LOG, disk);
+    assert.deepEqual(reopened.report.setAside, [`tree/${topicId}-0`]);
+    assert.deepEqual(reopened.broker.topicNames(), ["orders"]);
   }
 });
 
-test("a tree that is damaged or missing takes its partitions offline, with the reason, and nothing else", async () => {
+test("a corrupt or missing LSM store takes only its own partitions offline, and reports why", async () => {
   const { broker, disk } = await openBroker(LOG);
   await broker.createTopic("tree", LSM);
   await broker.createTopic("segments");
   for (const topic of ["tree", "segments"]) await produce(broker, topic, topic);
   await broker.close();
-  const damaged = disk.crash("kill");
-  damaged.put(
+  const corrupt = disk.crash("kill");
+  corrupt.put(
     "/data/tree/MANIFEST",
-    damaged.bytesOf("/data/tree/MANIFEST").map((byte, at) => at === 20 ? byte ^ 1 : byte),
+    corrupt.bytesOf("/data/tree/MANIFEST").map((byte, at) => at === 20 ? byte ^ 1 : byte),
   );
   const missing = disk.crash("kill");
   for (const name of await missing.list("/data/tree")) await missing.remove(`/data/tree/${name}`);
   const removed = missing.crash("kill");
   await removed.remove("/data/tree");
-  const cases = [[damaged, /MANIFEST/], [missing, /has nothing of tree-0/], [
+  const cases = [[corrupt, /MANIFEST/], [missing, /has nothing of tree-0/], [
     removed,
-    /tree that holds tree-0 is missing/,
+    /Cannot open tree-0: the LSM store is missing/,
   ]] as const;
   for (const [image, reason] of cases) {
-    await using again = await openBroker(LOG, image);
-    assert.equal(again.report.offline.length, 1);
-    assert.match(again.broker.ownPartitions("tree")[0]!.offline!, reason);
-    await failsWith("storage_error", produce(again.broker, "tree", "x"));
-    assert.deepEqual(await values(again.broker, "segments"), ["segments"]);
-    await produce(again.broker, "segments", "more");
-    await again.broker.createTopic("more_segments");
-    if (image === damaged) await failsWith("storage_error", again.broker.createTopic("more_tree", LSM));
+    await using reopened = await openBroker(LOG, image);
+    assert.equal(reopened.report.offline.length, 1);
+    assert.match(reopened.broker.ownPartitions("tree")[0]!.offline!, reason);
+    await failsWith("storage_error", produce(reopened.broker, "tree", "x"));
+    assert.deepEqual(await values(reopened.broker, "segments"), ["segments"]);
+    await produce(reopened.broker, "segments", "more");
+    await reopened.broker.createTopic("more_segments");
+    if (image === corrupt) await failsWith("storage_error", reopened.broker.createTopic("more_tree", LSM));
     else {
-      await again.broker.createTopic("more_tree", LSM);
-      assert.equal(await produce(again.broker, "more_tree", "value"), 0);
+      await reopened.broker.createTopic("more_tree", LSM);
+      assert.equal(await produce(reopened.broker, "more_tree", "value"), 0);
     }
   }
 });
 
-test("a sync that fails ends the writes of all that is in the tree, and only of that; a restart finds what was acknowledged", async () => {
+test("a failed LSM fsync stops writes to all LSM topics only, and acknowledged records survive a restart", async () => {
   const disk = new FaultyDisk();
   {
     const { broker } = await openBroker(LOG, disk);
@@ -202,35 +202,35 @@ test("a sync that fails ends the writes of all that is in the tree, and only of 
     disk.failNext("sync", "io", { suffix: ".log" });
     await failsWith("storage_error", produce(broker, "one", "not"));
     for (const topic of ["one", "two"]) {
-      await failsWith("storage_error", produce(broker, topic, "not either"));
+      await failsWith("storage_error", produce(broker, topic, "also rejected"));
       assert.deepEqual(await values(broker, topic), ["acknowledged"]);
       assert.match(broker.ownPartitions(topic)[0]!.offline!, /until a restart/);
     }
-    await produce(broker, "segments", "goes on");
+    await produce(broker, "segments", "accepted");
     await broker.close().catch(() => {});
   }
-  await using again = await openBroker(LOG, disk.crash("lost"));
+  await using reopened = await openBroker(LOG, disk.crash("lost"));
   for (const topic of ["one", "two"]) {
-    assert.equal((await values(again.broker, topic))[0], "acknowledged");
-    await produce(again.broker, topic, "again");
+    assert.equal((await values(reopened.broker, topic))[0], "acknowledged");
+    await produce(reopened.broker, topic, "again");
   }
 });
 
-test("a full disk refuses records of the tree, reads go on, and it takes more when there is room", async () => {
+test("LSM topics reject writes but serve reads while the disk is full, and recover afterwards", async () => {
   await using opened = await openBroker(LOG);
   const { broker, disk } = opened;
   await broker.createTopic("orders", LSM);
   await produce(broker, "orders", "a");
   for (let time = 0; time < 3; time++) {
     disk.failNext("write", "no_space", { suffix: ".log" });
-    await failsWith("storage_error", produce(broker, "orders", "refused"));
+    await failsWith("storage_error", produce(broker, "orders", "rejected"));
     assert.deepEqual(await values(broker, "orders"), ["a"]);
   }
   assert.equal(await produce(broker, "orders", "b"), 1);
   assert.deepEqual(await values(broker, "orders"), ["a", "b"]);
 });
 
-test("a trim for which no table can be opened now is refused, and the log goes on", async () => {
+test("LSM trim fails if an SSTable cannot be opened, and the log stays usable", async () => {
   await using opened = await openBroker({ ...LOG, treeMemtableBytes: 4_096 });
   const { broker, disk } = opened;
   await broker.createTopic("orders", LSM);
@@ -245,7 +245,7 @@ test("a trim for which no table can be opened now is refused, and the log goes o
   assert.equal((await values(broker, "orders"))[0], "11".padEnd(1_000));
 });
 
-test("one sync serves many partitions of many topics", async () => {
+test("LSM topics share one fsync across many partitions", async () => {
   await using opened = await openBroker(LOG);
   const { broker, disk } = opened;
   for (const topic of ["one", "two"]) await broker.createTopic(topic, { partitions: 100, ...LSM });
@@ -256,7 +256,7 @@ test("one sync serves many partitions of many topics", async () => {
   assert.ok(disk.count("sync", ".log") - before <= 4, `${disk.count("sync", ".log") - before} syncs`);
 });
 
-test("partitions can be added to a topic in the tree, and records deleted from one", async () => {
+test("LSM topics support adding partitions and deleting records", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker(LOG, disk);
@@ -267,20 +267,20 @@ test("partitions can be added to a topic in the tree, and records deleted from o
     await produce(broker, "orders", "d", 2);
     assert.equal(await broker.deleteRecordsBefore("orders", 0, 2), 2);
   }
-  await using again = await openBroker(LOG, disk);
-  assert.deepEqual(again.report.setAside, []);
-  assert.deepEqual(await values(again.broker, "orders", 0), ["c"]);
-  assert.deepEqual(await values(again.broker, "orders", 2), ["d"]);
+  await using reopened = await openBroker(LOG, disk);
+  assert.deepEqual(reopened.report.setAside, []);
+  assert.deepEqual(await values(reopened.broker, "orders", 0), ["c"]);
+  assert.deepEqual(await values(reopened.broker, "orders", 2), ["d"]);
 });
 
-/** The topic ids of which the tree of a broker that is closed has anything. */
+/** Returns the ids of the topics that have data in the LSM store of a closed broker. */
 async function topicIdsIn(disk: FaultyDisk): Promise<string[]> {
   const meta = new TextDecoder().decode(disk.bytesOf("/data/meta.properties"));
   const directoryId = /^directory\.id=(.+)$/m.exec(meta)![1]!;
-  const tree = new SharedLsmStore({ disk, clock: new ManualClock(), path: "/data", directoryId });
-  await tree.openExisting();
+  const lsm = new SharedLsmStore({ disk, clock: new ManualClock(), path: "/data", directoryId });
+  await lsm.openExisting();
   const ids = new Set<string>();
-  for await (const { topicId } of storedPartitions(tree.existing!)) ids.add(formatUuid(topicId));
-  await tree.close();
+  for await (const { topicId } of storedPartitions(lsm.existing!)) ids.add(formatUuid(topicId));
+  await lsm.close();
   return [...ids].sort();
 }

@@ -1,4 +1,7 @@
-/** Fear: a node that comes and goes, or is about to stop, is given partitions to lead, each time with a pause for writers. */
+/**
+ * Verifies that leadership is not transferred to a node that is flapping or shutting down, since each transfer stalls
+ * producers.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -9,56 +12,56 @@ import { ManualClock } from "../manual_clock.ts";
 
 const PARTITIONS = LIMITS.leaderTransfersConcurrentMax + 1;
 
-/** Node 1 leads all partitions of a topic, the first half of which node 2 should lead, and the last one node 3. */
-function openKeeper() {
+/** Node 1 leads all partitions of a topic. Node 3 is the preferred leader of the last one, and node 2 of the others. */
+function startReconciler() {
   const clock = new ManualClock();
-  const gone = new Set<NodeId>();
-  const handed: string[] = [];
+  const unavailable = new Set<NodeId>();
+  const transfers: string[] = [];
   const assignment = Array.from({ length: PARTITIONS + 1 }, (_, at) => at < PARTITIONS ? [2, 1] : [3, 1]);
   const moves = new Map();
   const replicas = assignment.map((_, partition) => ({
     partition,
     isLeader: true,
     leader: 1,
-    handOverTo(node: NodeId): boolean {
-      handed.push(`${partition} to ${node}`);
+    transferLeadershipTo(node: NodeId): boolean {
+      transfers.push(`${partition} to ${node}`);
       this.isLeader = false;
       return true;
     },
   }));
   const topics = { values: () => [{ entry: { assignment, moves }, replicas } as unknown as Topic] };
-  const view = { isStaying: (node: NodeId) => !gone.has(node) };
-  const keeper = new ReassignmentReconciler({ topics, view, clock, settings: LIMITS, finish: async () => {} });
-  keeper.start();
+  const view = { isStaying: (node: NodeId) => !unavailable.has(node) };
+  const reconciler = new ReassignmentReconciler({ topics, view, clock, settings: LIMITS, finish: async () => {} });
+  reconciler.start();
   const pass = (ms: number): string[] => {
     for (let passedMs = 0; passedMs < ms; passedMs += LIMITS.membershipCheckMs) clock.advance(LIMITS.membershipCheckMs);
-    return handed.splice(0);
+    return transfers.splice(0);
   };
-  return { keeper, gone, pass };
+  return { reconciler, unavailable, pass };
 }
 
-test("a node gets back what it should lead when it has been there for a while, some partitions at a time", () => {
-  const { keeper, gone, pass } = openKeeper();
-  gone.add(3);
+test("ReassignmentReconciler restores preferred leaders after preferredLeaderMs, a limited number at a time", () => {
+  const { reconciler, unavailable, pass } = startReconciler();
+  unavailable.add(3);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
   const first = Array.from({ length: LIMITS.leaderTransfersConcurrentMax }, (_, at) => `${at} to 2`);
   assert.deepEqual(pass(LIMITS.membershipCheckMs), first);
   assert.deepEqual(pass(LIMITS.membershipCheckMs), [`${PARTITIONS - 1} to 2`]);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
-  gone.delete(3);
+  unavailable.delete(3);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
   assert.deepEqual(pass(LIMITS.membershipCheckMs), [`${PARTITIONS} to 3`]);
-  keeper.stop();
+  reconciler.stop();
 });
 
-test("the time of a node that was gone for a moment begins anew", () => {
-  const { keeper, gone, pass } = openKeeper();
-  gone.add(3);
+test("ReassignmentReconciler restarts the preferredLeaderMs delay if a node is briefly unavailable", () => {
+  const { reconciler, unavailable, pass } = startReconciler();
+  unavailable.add(3);
   pass(LIMITS.preferredLeaderMs);
-  gone.add(2);
+  unavailable.add(2);
   assert.deepEqual(pass(LIMITS.membershipCheckMs), []);
-  gone.delete(2);
+  unavailable.delete(2);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
   assert.equal(pass(LIMITS.membershipCheckMs).length, LIMITS.leaderTransfersConcurrentMax);
-  keeper.stop();
+  reconciler.stop();
 });

@@ -3,16 +3,16 @@ import type { Epoch, Offset, ReplicaId } from "../../src/base/ids.ts";
 import { formatReplica, isIn, type TestBatch } from "./memory_log.ts";
 import type { Envelope, RaftWorld, TestNode } from "./raft_world.ts";
 
-/** What must hold after every step, whatever the network, the disks and the operators do. */
+/** The safety properties that must hold after every step, regardless of network, disk and operator behavior. */
 export class Invariants {
   /** Every record that any replica has ever committed, by offset. */
   readonly committed: TestBatch[] = [];
   readonly #leaders = new Map<Epoch, string>();
   readonly #votes = new Map<string, string>();
-  /** By epoch and offset: logs that have a record in common are equal up to it. */
+  /** Keyed by epoch and offset, for the Log Matching property: logs that share a record are identical up to it. */
   readonly #records = new Map<number, { readonly batch: TestBatch; readonly before: Epoch }>();
   readonly #seen = new WeakMap<object, { committed: Offset; epoch: Epoch; isReady: boolean }>();
-  /** The largest log start that a leader could have told a client. */
+  /** The highest log start offset that a leader could have reported to a client. */
   #trimmedTo: Offset = 0;
   readonly #world: () => RaftWorld;
 
@@ -24,11 +24,11 @@ export class Invariants {
     return this.#leaders.size;
   }
 
-  /** Call it for each new log. */
+  /** Must be called for each new log. */
   watch(node: TestNode): void {
     const { log } = node;
     log.onAppend = (batch, before) => this.#onAppend(node, batch, before);
-    log.onTruncate = () => assert.notEqual(node.group?.role, "leader", "a leader cut its own log");
+    log.onTruncate = () => assert.notEqual(node.group?.role, "leader", "a leader truncated its own log");
   }
 
   #onAppend(node: TestNode, batch: TestBatch, before: Epoch): void {
@@ -41,11 +41,14 @@ export class Invariants {
     }
     const { log, group } = node;
     if (batch.voters === null || group?.role !== "leader") return;
-    assert.ok(log.votersOffset <= log.committedOffset, "a second change of voters before the first was committed");
+    assert.ok(
+      log.votersOffset <= log.committedOffset,
+      "a second membership change started before the first was committed",
+    );
     assert.equal(
       log.epochBefore(log.committedOffset),
       group.epoch,
-      "a change of voters before a commit in the own epoch",
+      "a membership change started before a commit in the current epoch",
     );
   }
 
@@ -53,7 +56,7 @@ export class Invariants {
     if (message.kind === "Present") return;
     if ((message.kind === "VoteReply" || message.kind === "SuspectVote") && message.isPreVote) return;
     if (message.kind !== "RequestVote" || !message.isPreVote) {
-      assert.ok(message.epoch <= sender.vote.epoch, `epoch ${message.epoch} was told before it was stored`);
+      assert.ok(message.epoch <= sender.vote.epoch, `epoch ${message.epoch} was sent before it was persisted`);
     }
     if (message.kind === "SuspectVote" || (message.kind === "VoteReply" && message.isGranted)) {
       const voter = `${formatReplica(from)} in ${message.epoch}`;
@@ -66,23 +69,23 @@ export class Invariants {
   }
 
   #checkMatch(matchOffset: Offset, epoch: Epoch, { log }: TestNode): void {
-    assert.ok(matchOffset <= log.durableOffset, `${matchOffset} was answered and is not durable`);
+    assert.ok(matchOffset <= log.durableOffset, `offset ${matchOffset} was acknowledged but is not durable`);
     const leader = [...this.#world().nodes.values()].find(({ group }) =>
       group?.role === "leader" && group.epoch === epoch
     );
     if (leader === undefined || matchOffset <= Math.max(log.startOffset, leader.log.startOffset)) return;
     const [own, leaders] = [recordBefore(log, matchOffset), recordBefore(leader.log, matchOffset)];
-    assert.equal(own, leaders, `the record before ${matchOffset} was answered and is not the leader's`);
+    assert.equal(own, leaders, `the acknowledged record before offset ${matchOffset} differs from the leader's`);
   }
 
-  /** After each input of a replica. */
+  /** Called after each input to a replica. */
   onStep(node: TestNode): void {
     const { group, log } = node;
     if (group === null) return;
     const seen = this.#seen.get(group) ?? { committed: 0, epoch: 0, isReady: false };
-    assert.ok(group.epoch >= seen.epoch, "the epoch fell");
+    assert.ok(group.epoch >= seen.epoch, "the epoch decreased");
     assert.ok(group.epoch >= node.vote.epoch, "the epoch is older than the stored one");
-    assert.ok(log.committedOffset >= seen.committed || !isIn(log.voters, node.replica), "the high watermark fell");
+    assert.ok(log.committedOffset >= seen.committed || !isIn(log.voters, node.replica), "the high watermark decreased");
     assert.ok(
       log.startOffset <= log.committedOffset && log.committedOffset <= log.endOffset,
       "offsets are out of order",
@@ -97,14 +100,14 @@ export class Invariants {
       assert.equal(
         log.epochBefore(log.committedOffset),
         group!.epoch,
-        "an earlier epoch's record was committed by counting",
+        "a record of an earlier epoch was committed by counting replicas",
       );
       const copies = log.voters.filter((voter) =>
         this.#hasDurably(voter, log.committedOffset, recordBefore(log, log.committedOffset))
       );
       assert.ok(
         2 * copies.length > log.voters.length,
-        `${log.committedOffset} is durable on ${copies.length} of ${log.voters.length}`,
+        `commit offset ${log.committedOffset} is durable on only ${copies.length} of ${log.voters.length} voters`,
       );
     }
     for (let offset = Math.max(from, log.startOffset); offset < log.committedOffset; offset++) {
@@ -116,7 +119,7 @@ export class Invariants {
 
   #hasDurably(voter: ReplicaId, offset: Offset, batch: TestBatch): boolean {
     const { replica, log } = this.#world().nodes.get(voter.node)!;
-    // A replica that is lost since then had what it answered; it cannot come back without it.
+    // A replica that has since been lost did have what it acknowledged, and its incarnation never returns.
     if (replica.incarnation !== voter.incarnation) return true;
     if (log.durableOffset < offset) return false;
     return offset <= log.startOffset || recordBefore(log, offset) === batch;
@@ -132,13 +135,13 @@ export class Invariants {
         assert.equal(
           recordBefore(log, offset + 1),
           this.committed[offset],
-          `leader ${name} has another record at ${offset}`,
+          `leader ${name} has a record other than the committed one at offset ${offset}`,
         );
       }
     }
     assert.equal(this.#leaders.get(epoch), name, `epoch ${epoch} has two leaders`);
     if (!group!.isReady) return;
-    if (!wasReady) assert.ok(log.readableFrom >= this.#trimmedTo, "a ready leader shows records that were trimmed");
+    if (!wasReady) assert.ok(log.readableFrom >= this.#trimmedTo, "a ready leader exposes trimmed records");
     this.#trimmedTo = Math.max(this.#trimmedTo, group!.majorityStartOffset);
   }
 }

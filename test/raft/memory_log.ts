@@ -1,7 +1,7 @@
 import { type Epoch, isSameReplica, type Offset, type ReplicaId } from "../../src/base/ids.ts";
 import type { LogBatch, LogHealth, LogSnapshot, RaftLog, VoterSet } from "../../src/raft/raft_log.ts";
 
-/** A batch with a text in place of records. The same object is in all logs that hold it. */
+/** A batch with a label instead of records. All logs that hold it share the same object. */
 export interface TestBatch extends LogBatch {
   readonly text: string;
   readonly voters: VoterSet | null;
@@ -11,12 +11,12 @@ export interface TestSnapshot extends LogSnapshot {
   readonly voters: VoterSet;
 }
 
-/** A log as the disk has it: the batch of each offset from `startOffset` on. */
+/** The on-disk state of a log: the batch of each offset from `startOffset` on. */
 interface Image extends TestSnapshot {
   readonly records: TestBatch[];
 }
 
-/** One change on its way to the disk: a reset, or a cut at `endOffset` with batches behind it. */
+/** An unsynced change: a reset, or a truncation to `endOffset` followed by appended batches. */
 type Change = { readonly snapshot: TestSnapshot } | {
   readonly endOffset: Offset;
   readonly added: readonly TestBatch[];
@@ -36,8 +36,8 @@ export function batchOf(baseOffset: Offset, leaderEpoch: Epoch, text: string, co
 }
 
 /**
- * `RaftLog` in memory, over a disk that keeps the first changes after the last sync in a power loss, however many it likes:
- * also the old end of a log that was cut and written anew.
+ * An in-memory `RaftLog` with a simulated disk. A power loss keeps an arbitrary prefix of the unsynced changes, so it
+ * can also restore the old tail of a log that was truncated and rewritten.
  */
 export class MemoryLog implements RaftLog {
   startOffset: Offset;
@@ -46,13 +46,13 @@ export class MemoryLog implements RaftLog {
   health: LogHealth = "good";
   isFull = false;
   tombstonesDroppedTo: Offset = 0;
-  /** Readers see nothing below it. */
+  /** Readers see nothing below this offset. */
   readableFrom: Offset;
   records: TestBatch[];
   onAppend: (batch: TestBatch, before: Epoch) => void = () => {};
   onTruncate: (offset: Offset) => void = () => {};
   #startEpoch: Epoch;
-  /** Newest last; the first one was in force at the log start. */
+  /** Oldest first. The first entry is the set in effect at the log start offset. */
   #voterSets: { readonly offset: Offset; readonly voters: VoterSet }[];
   #synced: Image;
   #syncedCommit: Offset;
@@ -112,7 +112,9 @@ export class MemoryLog implements RaftLog {
   append(batches: readonly LogBatch[]): void {
     this.#unsynced.push({ endOffset: this.endOffset, added: batches as readonly TestBatch[] });
     for (const batch of batches as readonly TestBatch[]) {
-      if (batch.baseOffset !== this.endOffset) throw new Error(`${batch.baseOffset} does not follow ${this.endOffset}`);
+      if (batch.baseOffset !== this.endOffset) {
+        throw new Error(`Cannot append offset ${batch.baseOffset} to a log that ends at ${this.endOffset}`);
+      }
       this.onAppend(batch, this.epochBefore(this.endOffset));
       for (let offset = batch.baseOffset; offset < batch.endOffset; offset++) this.records.push(batch);
       this.#recordVoters(batch);
@@ -130,7 +132,7 @@ export class MemoryLog implements RaftLog {
   }
 
   truncateFrom(offset: Offset): void {
-    if (offset < this.committedOffset) throw new Error(`${offset} is committed`);
+    if (offset < this.committedOffset) throw new Error(`Cannot truncate committed offset ${offset}`);
     this.onTruncate(offset);
     this.records.length = offset - this.startOffset;
     this.#voterSets = this.#voterSets.filter((set) => set.offset <= offset);
@@ -139,7 +141,7 @@ export class MemoryLog implements RaftLog {
   }
 
   commitTo(offset: Offset): void {
-    if (offset < this.committedOffset || offset > this.endOffset) throw new Error(`${offset} cannot be committed`);
+    if (offset < this.committedOffset || offset > this.endOffset) throw new Error(`Cannot commit offset ${offset}`);
     this.committedOffset = offset;
   }
 
@@ -169,7 +171,7 @@ export class MemoryLog implements RaftLog {
     return [...found];
   }
 
-  /** Makes everything durable, the log's new start too. */
+  /** Makes all changes durable, including a new log start offset. */
   sync(): void {
     this.#synced = this.#unsynced.reduce(applyChange, this.#synced);
     this.#unsynced = [];
@@ -195,7 +197,10 @@ export class MemoryLog implements RaftLog {
     return this.#unsynced.length + 1;
   }
 
-  /** The log of the next start. `state`: 0 leaves what the last sync has covered, the last one everything (as a kill does). */
+  /**
+   * The log after a restart. `state` is the number of unsynced changes that survive: by default all, as after a process
+   * kill.
+   */
   afterCrash(state = this.stateCount - 1): MemoryLog {
     const synced = { ...this.#synced, records: [...this.#synced.records] };
     const log = new MemoryLog(this.#unsynced.slice(0, state).reduce(applyChange, synced), this.#syncedCommit);
@@ -208,7 +213,7 @@ export class MemoryLog implements RaftLog {
   }
 }
 
-/** `2`, or `2.5` for its incarnation 5. */
+/** Formats a replica as `2`, or as `2.5` for incarnation 5 of node 2. */
 export function formatReplica({ node, incarnation }: ReplicaId): string {
   return incarnation === 0 ? String(node) : `${node}.${incarnation}`;
 }

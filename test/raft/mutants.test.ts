@@ -1,4 +1,4 @@
-/** Fear: the scripts and the random runs of Raft see nothing. Each planted fault must be found. */
+/** Verifies that the Raft scripts and random runs detect every injected bug. */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { RaftGroup } from "../../src/raft/raft_group.ts";
 import type { Mutant } from "../mutants/mutant.ts";
-import { mutatedFiles } from "../mutants/plant.ts";
+import { mutatedFiles } from "../mutants/run_mutant.ts";
 import { playScript } from "../scripts/run_scripts.ts";
 import { bySize } from "../test_size.ts";
 import { RAFT_MUTANTS } from "./mutants.ts";
@@ -15,11 +15,11 @@ import { newTally, RandomRun } from "./random_run.ts";
 import { ScriptInterpreter } from "./script_interpreter.ts";
 
 const SEEDS_MAX = 500;
-/** `npm test` plants some; the deep tests plant all. */
-const PLANTED = RAFT_MUTANTS.filter((_, at) => at % bySize(6, 1) === 0);
+/** `npm test` runs a sample; the deep tests run all mutants. */
+const SELECTED = RAFT_MUTANTS.filter((_, at) => at % bySize(6, 1) === 0);
 
-/** `RaftGroup` with the fault, loaded from a copy of the source. */
-async function plant(mutant: Mutant, directory: string): Promise<typeof RaftGroup> {
+/** Loads `RaftGroup` from a mutated copy of the source. */
+async function loadMutated(mutant: Mutant, directory: string): Promise<typeof RaftGroup> {
   for (const folder of ["src/raft", "src/base"]) {
     mkdirSync(join(directory, folder), { recursive: true });
     cpSync(fileURLToPath(new URL(`../../${folder}`, import.meta.url)), join(directory, folder), { recursive: true });
@@ -29,13 +29,13 @@ async function plant(mutant: Mutant, directory: string): Promise<typeof RaftGrou
   return module.RaftGroup;
 }
 
-async function isFoundByScript(name: string, Group: typeof RaftGroup): Promise<boolean> {
+async function isDetectedByScript(name: string, Group: typeof RaftGroup): Promise<boolean> {
   const text = readFileSync(new URL(`scripts/${name}.txt`, import.meta.url), "utf8");
   const interpreter = new ScriptInterpreter(Group);
   return await playScript(text, (command, words) => interpreter.run(command, words)) !== text;
 }
 
-function isFoundByRandomRuns(Group: typeof RaftGroup): boolean {
+function isDetectedByRandomRuns(Group: typeof RaftGroup): boolean {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     try {
       new RandomRun(seed, newTally(), Group).run();
@@ -46,19 +46,21 @@ function isFoundByRandomRuns(Group: typeof RaftGroup): boolean {
   return false;
 }
 
-test("every fault can still be planted, and has a name of its own", () => {
+test("every Raft mutant still applies and has a unique name", () => {
   for (const mutant of RAFT_MUTANTS) assert.ok(mutatedFiles(mutant).size > 0, mutant.name);
   assert.equal(new Set(RAFT_MUTANTS.map(({ name }) => name)).size, RAFT_MUTANTS.length);
 });
 
-for (const mutant of PLANTED) {
-  test(`found: ${mutant.name}`, async () => {
+for (const mutant of SELECTED) {
+  test(`Raft mutant is detected: ${mutant.name}`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "sentinel-raft-"));
     try {
-      const Group = await plant(mutant, directory);
-      const finder = mutant.scenarios[0]!;
-      const isFound = finder === "random" ? isFoundByRandomRuns(Group) : await isFoundByScript(finder, Group);
-      assert.ok(isFound, `${finder} does not see it`);
+      const Group = await loadMutated(mutant, directory);
+      const detector = mutant.scenarios[0]!;
+      const isDetected = detector === "random"
+        ? isDetectedByRandomRuns(Group)
+        : await isDetectedByScript(detector, Group);
+      assert.ok(isDetected, `${detector} did not detect the mutant`);
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }

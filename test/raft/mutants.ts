@@ -1,7 +1,4 @@
-/**
- * Faults that a Raft group can have, each as a small change of the source, with the script that must find it. `random`: the
- * random runs must.
- */
+/** Raft bugs as small source edits, each with the script that must detect it, or `random` for the random runs. */
 import { type Mutant, mutant } from "../mutants/mutant.ts";
 
 const GROUP = "src/raft/raft_group.ts";
@@ -9,26 +6,26 @@ const PROGRESS = "src/raft/progress.ts";
 const QUORUM = "src/raft/quorum.ts";
 const IDS = "src/base/ids.ts";
 
-const planted = (name: string, finder: string, path: string, before: string, after: string): Mutant =>
-  mutant(name, finder, [path, before, after]);
+const raftMutant = (name: string, detector: string, path: string, before: string, after: string): Mutant =>
+  mutant(name, detector, [path, before, after]);
 
 export const RAFT_MUTANTS: readonly Mutant[] = [
   // Repair
-  planted(
+  raftMutant(
     "a suspect's vote counts toward a majority",
     "suspect_vote_does_not_count",
     GROUP,
     "if (isSuspect) this.#suspectVotes.push(voter);",
     "",
   ),
-  planted(
+  raftMutant(
     "suspects never elect a leader",
     "suspect_majority_needs_every_voter",
     GROUP,
     "if (!isUnanimous && !isMajority(",
     "if (!isMajority(",
   ),
-  planted(
+  raftMutant(
     "a leader trusts its match offset over the follower's reply",
     "suspect_repaired_in_same_epoch",
     GROUP,
@@ -36,267 +33,267 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "",
   ),
   // Votes and elections
-  planted(
-    "a vote is told before it is stored",
-    "a_vote_is_stored_before_it_is_told",
+  raftMutant(
+    "a vote is sent before it is persisted",
+    "vote_persisted_before_reply",
     GROUP,
     "const vote = this.#hasNewVote ?",
     "const vote = this.#hasNewVote && this.#role !== 'follower' ?",
   ),
-  planted(
-    "a second vote in one epoch",
-    "a_replica_votes_once_an_epoch",
+  raftMutant(
+    "a replica votes twice in one epoch",
+    "vote_once_per_epoch",
     GROUP,
     "(this.#votedFor === null || isSameReplica(this.#votedFor, from))",
     "true",
   ),
-  planted(
-    "a vote for an older log",
-    "an_offset_is_written_twice",
+  raftMutant(
+    "a replica votes for an out-of-date log",
+    "ack_waits_for_overwritten_offset",
     GROUP,
     "isGranted = isUpToDate && request.epoch === this.#epoch &&",
     "isGranted = request.epoch === this.#epoch &&",
   ),
-  planted(
-    "the longer log wins, whatever its epoch",
-    "a_record_of_an_old_epoch_is_not_committed_by_counting",
+  raftMutant(
+    "the longer log wins regardless of its epoch",
+    "commit_only_in_current_epoch",
     GROUP,
     "const isLogUpToDate = request.lastEpoch > lastEpoch ||",
     "const isLogUpToDate = request.endOffset > endOffset ||",
   ),
-  planted(
+  raftMutant(
     "half of the voters are a majority",
-    "two_voters_elect_a_leader",
+    "election_with_two_voters",
     QUORUM,
     "2 * count > total",
     "2 * count >= total",
   ),
-  planted(
+  raftMutant(
     "votes of an earlier election count",
-    "a_vote_counts_for_one_election",
+    "vote_counts_for_one_election",
     GROUP,
     ": !isPreVote && epoch === this.#epoch;",
     ": !isPreVote;",
   ),
-  planted(
-    "a living leader is deposed",
-    "leadership_is_handed_over",
+  raftMutant(
+    "a live leader is deposed",
+    "transfer_leadership",
     GROUP,
     "const hasLeader = !request.isTransfer &&",
     "const hasLeader = request.isTransfer &&",
   ),
-  planted(
-    "a removed replica disturbs the others",
-    "a_removed_replica_disturbs_nobody",
+  raftMutant(
+    "a removed replica disrupts the group",
+    "membership_removed_replica_cannot_disrupt",
     GROUP,
     "let isGranted = isUpToDate && !hasLeader && request.epoch",
     "let isGranted = request.epoch",
   ),
-  planted(
-    "a pre-vote begins an epoch",
-    "a_pre_vote_changes_nothing",
+  raftMutant(
+    "a pre-vote starts a new epoch",
+    "pre_vote_keeps_epoch",
     GROUP,
     "this.#requestVotes(this.#epoch + 1, true, false);",
     "this.#enterEpoch(this.#epoch + 1, null);\n    this.#requestVotes(this.#epoch, true, false);",
   ),
-  planted(
-    "a leader without a majority goes on",
-    "a_leader_without_a_majority_steps_down",
+  raftMutant(
+    "a leader without a quorum does not step down",
+    "check_quorum_leader_steps_down",
     GROUP,
-    "if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) return",
-    "if (this.#nowMs - heardMs < 0) return",
+    "if (this.#nowMs - quorumContactMs >= LIMITS.raftElectionMs + this.#heartbeats.graceMs) {",
+    "if (this.#nowMs - quorumContactMs < 0) {",
   ),
-  planted(
+  raftMutant(
     "a learner campaigns",
     "suspect_election_with_uncommitted_removal",
     GROUP,
     "return this.#isVoter(this.#me) ||",
     "return true ||",
   ),
-  planted(
-    "an old leader hears no newer epoch",
+  raftMutant(
+    "a stale leader ignores a higher epoch in a reply",
     "random",
     GROUP,
-    "if (reply.epoch > this.#epoch) return this.#follow(reply.epoch, null);",
+    "if (reply.epoch > this.#epoch) return this.#becomeFollower(reply.epoch, null);",
     "",
   ),
-  planted(
-    "a late order to take over begins an election",
-    "leadership_is_handed_over",
+  raftMutant(
+    "a delayed TimeoutNow starts an election",
+    "transfer_leadership",
     GROUP,
     "if (isFromLeader && this.#isVoter(this.#me)",
     "if (this.#isVoter(this.#me)",
   ),
 
-  // What is answered and committed
-  planted(
-    "records are answered from memory",
-    "a_new_leader_is_ready_after_its_first_commit",
+  // Acknowledgements and commits
+  raftMutant(
+    "records are acknowledged before they are durable",
+    "leader_ready_after_first_commit",
     GROUP,
-    "this.#answered = Math.min(this.#matched, this.#log.durableOffset);",
-    "this.#answered = this.#matched;",
+    "this.#ackedOffset = Math.min(this.#matched, this.#log.durableOffset);",
+    "this.#ackedOffset = this.#matched;",
   ),
-  planted(
-    "the leader counts itself before its disk has the records",
-    "a_single_voter_waits_for_its_own_disk",
+  raftMutant(
+    "the leader counts its own copy before it is durable",
+    "single_voter_waits_for_sync",
     GROUP,
     "follower.matchOffset, log.durableOffset);",
     "follower.matchOffset, log.endOffset);",
   ),
-  planted(
-    "a follower answers its own end",
-    "a_leader_without_a_majority_steps_down",
+  raftMutant(
+    "a follower acknowledges its log end instead of the matched offset",
+    "check_quorum_leader_steps_down",
     GROUP,
-    "this.#answered = Math.min(this.#matched, this.#log.durableOffset);",
-    "this.#answered = this.#log.durableOffset;",
+    "this.#ackedOffset = Math.min(this.#matched, this.#log.durableOffset);",
+    "this.#ackedOffset = this.#log.durableOffset;",
   ),
-  planted(
-    "a follower commits by its own end",
-    "a_follower_commits_only_what_equals_the_leaders_log",
+  raftMutant(
+    "a follower commits up to its log end instead of the matched offset",
+    "commit_limited_to_matched_offset",
     GROUP,
     "Math.min(commitOffset, this.#matched)",
     "Math.min(commitOffset, this.#log.endOffset)",
   ),
-  planted(
-    "what an earlier leader has matched counts",
-    "a_leader_without_a_majority_steps_down",
+  raftMutant(
+    "the matched offset of an earlier leader is kept",
+    "check_quorum_leader_steps_down",
     GROUP,
-    "    this.#matched = this.#log.committedOffset;\n  }\n\n  /** Follows",
-    "  }\n\n  /** Follows",
+    "    this.#matched = this.#log.committedOffset;\n  }\n\n  /** Becomes",
+    "  }\n\n  /** Becomes",
   ),
-  planted(
-    "an old epoch is committed by counting",
-    "a_record_of_an_old_epoch_is_not_committed_by_counting",
+  raftMutant(
+    "a record of an earlier epoch is committed by counting replicas",
+    "commit_only_in_current_epoch",
     GROUP,
     "if (offset <= log.committedOffset || log.epochBefore(offset) !== this.#epoch) return;",
     "if (offset <= log.committedOffset) return;",
   ),
-  planted(
+  raftMutant(
     "a minority commits",
-    "a_learner_votes_and_does_not_campaign",
+    "learner_votes_but_never_campaigns",
     QUORUM,
     "values[values.length >> 1]!",
     "values[(values.length - 1) >> 1]!",
   ),
-  planted(
-    "a learner counts",
-    "one_change_of_voters_at_a_time",
+  raftMutant(
+    "a learner counts toward the quorum",
+    "membership_one_change_at_a_time",
     GROUP,
     "return reachedByMajority(this.#log.voters.map((voter) => {",
     "return reachedByMajority([...this.#log.voters, ...this.#learners].map((voter) => {",
   ),
-  planted(
-    "a new leader is ready at once",
-    "a_new_leader_is_ready_after_its_first_commit",
+  raftMutant(
+    "a new leader is ready before its first commit",
+    "leader_ready_after_first_commit",
     GROUP,
     "(this.#electedAt === 0 || this.#log.committedOffset > this.#electedAt)",
     "true",
   ),
-  planted(
-    "a new leader appends nothing of its own",
-    "an_old_leader_steps_down",
+  raftMutant(
+    "a new leader appends no LeaderChange record",
+    "stale_leader_steps_down",
     GROUP,
     "if (this.#electedAt > 0) log.appendLeaderChange",
     "if (this.#electedAt < 0) log.appendLeaderChange",
   ),
-  planted(
-    "a leader confirms itself",
-    "a_leader_confirms_that_it_still_leads",
+  raftMutant(
+    "a leader confirms its leadership without a quorum",
+    "read_index_confirms_leadership",
     GROUP,
-    "return this.#reached((follower) => follower.round, this.#round);",
+    "return this.#quorumValue((follower) => follower.round, this.#round);",
     "return this.#round;",
   ),
 
   // Logs
-  planted(
-    "a late append cuts the log",
-    "a_late_append_cuts_nothing",
+  raftMutant(
+    "a delayed append truncates the log",
+    "duplicate_append_does_not_truncate",
     GROUP,
     "if (this.#hasBatch(batch)) {",
     "if (this.#hasBatch(batch) && endOffset === log.endOffset) {",
   ),
-  planted(
-    "the record before an append is not compared",
-    "messages_of_an_old_epoch_change_nothing",
+  raftMutant(
+    "the log matching check is skipped",
+    "stale_epoch_messages_rejected",
     GROUP,
     "if (prevOffset <= log.endOffset && log.epochBefore(prevOffset) === prevEpoch) return null;",
     "if (prevOffset <= log.endOffset) return null;",
   ),
-  planted(
-    "a late snapshot empties the log",
-    "a_late_snapshot_changes_nothing",
+  raftMutant(
+    "a delayed snapshot empties the log",
+    "duplicate_snapshot_ignored",
     GROUP,
     "} else if (startOffset > log.committedOffset) {",
     "} else {",
   ),
-  planted(
-    "a new leader shows what was trimmed",
-    "a_trim_counts_when_a_majority_has_it",
+  raftMutant(
+    "a new leader exposes trimmed records",
+    "trim_survives_leader_change",
     GROUP,
     "if (start > log.trimmedTo) log.trimTo(start);",
     "",
   ),
-  planted(
-    "lost appends are not sent again",
-    "lost_appends_are_sent_again",
+  raftMutant(
+    "lost appends are not retransmitted",
+    "lost_appends_retransmitted",
     PROGRESS,
     "this.nextOffset = Math.max(nextOffset, this.matchOffset);",
     "",
   ),
-  planted(
-    "an order to begin again that empties a voter",
-    "a_learner_behind_a_dropped_tombstone_begins_again",
+  raftMutant(
+    "a learner reset is applied unconditionally",
+    "learner_reset_after_dropped_tombstone",
     GROUP,
     "if (onlyAtEnd === log.endOffset && !this.#isVoter(this.#me)) {",
     "if (true) {",
   ),
 
-  // Changes of voters
-  planted(
-    "a change of voters before a commit in the own epoch",
-    "the_first_change_of_voters_waits_for_a_commit",
+  // Membership changes
+  raftMutant(
+    "a membership change starts before a commit in the current epoch",
+    "membership_waits_for_first_commit",
     GROUP,
     "if (log.epochBefore(committedOffset) !== this.#epoch) {",
     "if (log.endOffset === 0) {",
   ),
-  planted(
-    "two changes of voters at once",
-    "one_change_of_voters_at_a_time",
+  raftMutant(
+    "two membership changes are pending concurrently",
+    "membership_one_change_at_a_time",
     GROUP,
     " || log.votersOffset > committedOffset) return null;",
     ") return null;",
   ),
-  planted(
-    "a set that leaves one voter is sent before it is durable",
-    "one_voter_grows_to_three",
+  raftMutant(
+    "a sole voter sends a new voter set before it is durable",
+    "membership_one_voter_to_three",
     GROUP,
     "const upTo = this.#mayForgetVoters",
     "const upTo = false",
   ),
-  planted(
-    "a set that leaves one voter counts before it is durable",
-    "one_voter_grows_to_three",
+  raftMutant(
+    "a sole voter commits with a new voter set before it is durable",
+    "membership_one_voter_to_three",
     GROUP,
     " || this.#mayForgetVoters) return;",
     ") return;",
   ),
-  planted(
-    "a replica made again counts as the old one",
-    "a_replica_made_again_is_another_one",
+  raftMutant(
+    "a recreated replica counts as the old incarnation",
+    "membership_recreated_replica_has_new_id",
     IDS,
     "one.node === other.node && one.incarnation === other.incarnation",
     "one.node === other.node",
   ),
-  planted(
-    "a learner that lacks records becomes a voter",
-    "a_learner_becomes_a_voter_when_it_has_caught_up",
+  raftMutant(
+    "a lagging learner is promoted",
+    "learner_promoted_when_caught_up",
     GROUP,
     "if (added.some((replica) => this.#followerOf(replica)?.hasCaughtUp !== true)) return null;",
     "",
   ),
-  planted(
-    "a leader that removed itself leads on",
-    "a_leader_removes_itself",
+  raftMutant(
+    "a removed leader does not step down",
+    "membership_leader_removes_itself",
     GROUP,
     "if (this.#isVoter(this.#me) || log.votersOffset > offset) return;",
     "if (offset >= 0) return;",

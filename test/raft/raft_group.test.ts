@@ -1,4 +1,4 @@
-/** What the scripts cannot show: bounds, chance, and faults after which a replica must stop. */
+/** Verifies the behavior of `RaftGroup` that scripts cannot show: limits, randomness and invariant violations. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -75,7 +75,7 @@ function replyOf(group: RaftGroup, matchOffset: number): AppendReply {
   return { kind: "AppendReply", epoch, matchOffset, ...common };
 }
 
-test("a majority is more than half of the voters, for groups of each size", () => {
+test("quorum: a majority is more than half of the voters, for every group size", () => {
   const needed = [1, 2, 3, 4, 5, 6, 7].map((total) => [1, 2, 3, 4].find((count) => isMajority(count, total)));
   assert.deepEqual(needed, [1, 2, 2, 3, 3, 4, 4]);
   for (let total = 1; total <= 7; total++) {
@@ -86,7 +86,7 @@ test("a majority is more than half of the voters, for groups of each size", () =
   }
 });
 
-test("a leader that replaces a committed record is refused, and the replica stops", () => {
+test("invariants: a follower stops when the leader would overwrite a committed record", () => {
   const log = logOf([1, 1, 1], 2);
   const group = groupOf(log);
   const replacement = appendOf(2, { offset: 0, epoch: 0 }, [batchOf(0, 1, "r0"), batchOf(1, 2, "x")]);
@@ -94,29 +94,29 @@ test("a leader that replaces a committed record is refused, and the replica stop
   assert.equal(log.endOffset, 3);
 });
 
-test("two leaders in one epoch end the replica that sees them", () => {
+test("invariants: a leader stops when it sees another leader of its epoch", () => {
   const group = leaderOf(logOf([]));
   assert.throws(() => group.receive(OTHER, appendOf(group.epoch, { offset: 0, epoch: 0 }, []), 0), AssertionError);
 });
 
-test("where two logs part is answered by epoch", () => {
-  const answers = [[4, 4], [1, 4], [5, 4], [9, 4], [5, 3]].map(([offset, epoch]) => {
+test("follower: a rejected append reports the diverging epoch and its end offset", () => {
+  const results = [[4, 4], [1, 4], [5, 4], [9, 4], [5, 3]].map(([offset, epoch]) => {
     const group = groupOf(logOf([1, 2, 2, 2, 3]));
     group.receive(OTHER, appendOf(5, { offset: offset!, epoch: epoch! }, []), 0);
     const reply = drive(group).find((message) => message.kind === "AppendReply")!;
     return reply.diverging === null ? "fits" : `${reply.diverging.epoch} ends at ${reply.diverging.endOffset}`;
   });
-  assert.deepEqual(answers, ["2 ends at 4", "1 ends at 1", "3 ends at 5", "3 ends at 5", "fits"]);
+  assert.deepEqual(results, ["2 ends at 4", "1 ends at 1", "3 ends at 5", "3 ends at 5", "fits"]);
 });
 
-test("a heartbeat that comes late does not lower what is committed", () => {
+test("follower: a delayed heartbeat does not lower the commit offset", () => {
   const log = logOf([1, 1, 1, 1], 4);
   const group = groupOf(log);
   group.receive(OTHER, { ...appendOf(1, { offset: 2, epoch: 1 }, []), commitOffset: 3 }, 0);
   assert.equal(log.committedOffset, 4);
 });
 
-test("of a batch that compaction has joined, a follower keeps the part that it has and asks for the rest", () => {
+test("follower: keeps and acknowledges its prefix of a batch that compaction has merged", () => {
   const log = logOf([1, 1]);
   const group = groupOf(log);
   group.receive(OTHER, appendOf(1, { offset: 0, epoch: 0 }, [batchOf(0, 1, "joined", 4)]), 0);
@@ -125,21 +125,21 @@ test("of a batch that compaction has joined, a follower keeps the part that it h
   assert.equal(reply.matchOffset, 2);
 });
 
-test("a snapshot leaves the records behind it when the one before it is the same", () => {
+test("follower: a snapshot keeps the log if the record before its offset matches", () => {
   const log = logOf([1, 1, 1]);
   const group = groupOf(log);
-  const order = (startOffset: number, epoch: number): RaftMessage => {
+  const installSnapshot = (startOffset: number, epoch: number): RaftMessage => {
     const snapshot = { startOffset, epoch, voters: VOTERS };
     return { kind: "InstallSnapshot", epoch: 3, round: 1, snapshot, onlyAtEnd: null };
   };
-  group.receive(OTHER, order(2, 1), 0);
+  group.receive(OTHER, installSnapshot(2, 1), 0);
   assert.deepEqual([log.endOffset, log.committedOffset, log.startOffset], [3, 2, 0]);
   drive(group);
-  group.receive(OTHER, order(3, 2), 0);
+  group.receive(OTHER, installSnapshot(3, 2), 0);
   assert.deepEqual([log.endOffset, log.committedOffset, log.startOffset], [3, 3, 3]);
 });
 
-test("appends stop when the window is full, and go on with the answers", () => {
+test("leader: stops sending when the in-flight window is full, and resumes on a reply", () => {
   for (const sizeBytes of [1, LIMITS.raftWindowBytesMax / 8]) {
     const log = logOf([]);
     const group = leaderOf(log);
@@ -162,7 +162,7 @@ test("appends stop when the window is full, and go on with the answers", () => {
   }
 });
 
-test("batches that were read for a follower are dropped when the leader steps down", () => {
+test("leader: drops batches read for a follower when it steps down", () => {
   const log = logOf([1]);
   const group = leaderOf(log);
   const range = group.nextAppend(OTHER)!;
@@ -173,7 +173,7 @@ test("batches that were read for a follower are dropped when the leader steps do
   assert.equal(group.nextAppend(OTHER), null);
 });
 
-test("a follower waits between one and two election timeouts, by chance", () => {
+test("election: the timeout is random, between one and two times raftElectionMs", () => {
   const random = new SeededRandom(1);
   const waits = Array.from({ length: 200 }, () => {
     const group = new RaftGroup(ME, logOf([]), { epoch: 0, votedFor: null }, random, 0);
@@ -186,7 +186,7 @@ test("a follower waits between one and two election timeouts, by chance", () => 
   assert.ok(new Set(waits).size > 50);
 });
 
-test("five replicas elect a leader within ten rounds, also when messages take 40 ms", () => {
+test("election: five replicas elect a leader within ten rounds with 40 ms message latency", () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = new SeededRandom(seed);
     const world = new RaftWorld({ random: () => random.uint32() });
@@ -197,15 +197,15 @@ test("five replicas elect a leader within ten rounds, also when messages take 40
       world.nowMs += 40;
       assert.ok(world.nowMs < 10 * 2 * LIMITS.raftElectionMs, `seed ${seed} has no leader`);
       for (const node of nodes) if (node.storing !== null) world.storeVote(node);
-      for (const envelope of world.flight.splice(0)) if (world.canReceive(envelope)) world.deliver(envelope);
+      for (const envelope of world.inFlight.splice(0)) if (world.canReceive(envelope)) world.deliver(envelope);
       for (const node of nodes) world.tick(node);
     }
   }
 });
 
-test("only a living leader and a granted vote postpone an election", () => {
+test("election: only a current leader or a granted vote resets the timer", () => {
   const log = logOf([2]);
-  const ask: RaftMessage = {
+  const request: RaftMessage = {
     kind: "RequestVote",
     epoch: 2,
     lastEpoch: 2,
@@ -225,12 +225,12 @@ test("only a living leader and a granted vote postpone an election", () => {
     }
   };
   assert.equal(campaignsAt(appendOf(1, { offset: 1, epoch: 2 }, [])), LIMITS.raftElectionMs);
-  assert.equal(campaignsAt({ ...ask, endOffset: 0 }), LIMITS.raftElectionMs);
+  assert.equal(campaignsAt({ ...request, endOffset: 0 }), LIMITS.raftElectionMs);
   assert.equal(campaignsAt(appendOf(2, { offset: 1, epoch: 2 }, [])), startMs + LIMITS.raftElectionMs);
-  assert.equal(campaignsAt(ask), startMs + LIMITS.raftElectionMs);
+  assert.equal(campaignsAt(request), startMs + LIMITS.raftElectionMs);
 });
 
-test("a replica with damaged records campaigns when nobody else does", () => {
+test("election: a replica with a damaged log campaigns only after a longer timeout", () => {
   const log = logOf([1]);
   log.health = "damaged";
   const group = groupOf(log);
@@ -240,24 +240,24 @@ test("a replica with damaged records campaigns when nobody else does", () => {
   assert.equal(group.role, "prospective");
 });
 
-test("when the leader's process has ended, voters campaign in turn", () => {
-  const turns = [[ME, OTHER, THIRD], [THIRD, ME, OTHER], [THIRD, OTHER, ME]].map((voters) => {
+test("election: voters campaign in staggered order when the leader's process exits", () => {
+  const delaysMs = [[ME, OTHER, THIRD], [THIRD, ME, OTHER], [THIRD, OTHER, ME]].map((voters) => {
     const log = new MemoryLog({ startOffset: 0, epoch: 0, voters, records: [] }, 0);
     const group = groupOf(log);
     group.receive(THIRD, appendOf(1, { offset: 0, epoch: 0 }, []), 0);
     drive(group);
     group.nodeStopped(OTHER.node, 100);
-    assert.equal(group.leader, THIRD, "another node's end is no reason");
+    assert.equal(group.leader, THIRD, "the exit of a non-leader must not clear the leader");
     group.nodeStopped(THIRD.node, 100);
     for (let nowMs = 100;; nowMs += 1) {
       if (group.role === "prospective") return nowMs - 100;
       group.tick(nowMs + 1);
     }
   });
-  assert.deepEqual(turns, [0, 0, LIMITS.raftElectionStaggerMs]);
+  assert.deepEqual(delaysMs, [0, 0, LIMITS.raftElectionStaggerMs]);
 });
 
-test("a process that has ended is replaced by the first election, also when the disks are slow", () => {
+test("election: the first election replaces an exited leader, even with slow disks", () => {
   const storeMs = 150;
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
@@ -265,9 +265,9 @@ test("a process that has ended is replaced by the first election, also when the 
     const [leader, ...others] = VOTERS.map((voter) => world.add(voter, VOTERS));
     for (const node of [leader!, ...others]) world.start(node);
     world.input(leader!, (group) => group.campaign(0));
-    while (leader!.group!.role !== "leader" || world.flight.length > 0 || leader!.storing !== null) {
+    while (leader!.group!.role !== "leader" || world.inFlight.length > 0 || leader!.storing !== null) {
       for (const node of world.nodes.values()) if (node.storing !== null) world.storeVote(node);
-      for (const envelope of world.flight.splice(0)) if (world.canReceive(envelope)) world.deliver(envelope);
+      for (const envelope of world.inFlight.splice(0)) if (world.canReceive(envelope)) world.deliver(envelope);
     }
     const epoch = leader!.group!.epoch;
     world.crash(leader!);
@@ -282,10 +282,10 @@ test("a process that has ended is replaced by the first election, also when the 
         else if (world.nowMs >= storedMs.get(node)!) world.storeVote(node);
         if (world.nowMs % 50 === 0) world.tick(node);
       }
-      const waiting = world.flight.splice(0);
+      const waiting = world.inFlight.splice(0);
       for (const envelope of waiting) {
         if (world.canReceive(envelope)) world.deliver(envelope);
-        else if (envelope.to.node !== ME.node) world.flight.push(envelope);
+        else if (envelope.to.node !== ME.node) world.inFlight.push(envelope);
       }
     }
     assert.ok(world.nowMs < 50 + 3 * storeMs, `seed ${seed} has a leader after ${world.nowMs} ms`);
@@ -293,36 +293,36 @@ test("a process that has ended is replaced by the first election, also when the 
   }
 });
 
-test("a leader knows up to where every replica has the log, learners too", () => {
+test("leader: minMatchOffset covers all replicas, including learners", () => {
   const log = logOf([]);
   const group = leaderOf(log);
   const learner: ReplicaId = { node: 4, incarnation: 7 };
   group.setLearners([learner], 0);
   log.append([batchOf(0, group.epoch, "a"), batchOf(1, group.epoch, "b")]);
   log.sync();
-  const heardOf = [OTHER, THIRD, learner].map((replica, at) => {
+  const minOffsets = [OTHER, THIRD, learner].map((replica, at) => {
     group.receive(replica, replyOf(group, 2 - at % 2), 0);
     return group.minMatchOffset;
   });
-  assert.deepEqual(heardOf, [0, 0, 1]);
+  assert.deepEqual(minOffsets, [0, 0, 1]);
   const follower = groupOf(logOf([]));
   follower.receive(OTHER, { ...appendOf(1, { offset: 0, epoch: 0 }, []), minMatchOffset: 1 }, 0);
   assert.equal(follower.minMatchOffset, 1);
 });
 
-test("a leader learns which replica is in the place of one that is gone", () => {
+test("leader: records the incarnation that replaced a follower", () => {
   const group = leaderOf(logOf([]));
   const successor: ReplicaId = { node: OTHER.node, incarnation: 5 };
   group.receive({ node: 9, incarnation: 1 }, { kind: "Present" }, 0);
   group.receive(successor, { kind: "Present" }, 0);
-  assert.deepEqual([group.presentOn(9), group.presentOn(OTHER.node), group.presentOn(THIRD.node)], [
+  assert.deepEqual([group.replacementOn(9), group.replacementOn(OTHER.node), group.replacementOn(THIRD.node)], [
     null,
     successor,
     null,
   ]);
 });
 
-test("a vote that is being stored holds messages back, and nothing else", () => {
+test("election: while a vote is being persisted, messages are forbidden and other inputs produce no output", () => {
   const group = groupOf(logOf([]));
   group.receive(OTHER, {
     kind: "RequestVote",
@@ -342,7 +342,7 @@ test("a vote that is being stored holds messages back, and nothing else", () => 
   assert.equal(group.role, "prospective");
 });
 
-test("the list of scripts names each of them, and no other", () => {
+test("scripts/README.md links exactly the existing scripts", () => {
   const directory = new URL("scripts/", import.meta.url);
   const list = readFileSync(new URL("README.md", directory), "utf8");
   const linked = [...list.matchAll(/\]\((\w+\.txt)\)/g)].map((match) => match[1]!);
@@ -350,7 +350,7 @@ test("the list of scripts names each of them, and no other", () => {
   assert.deepEqual([...new Set(linked)].sort(), files.sort());
 });
 
-test("a replica begins as a follower in epoch 0, takes no records, and refuses a gap in the sender's epoch", () => {
+test("follower: starts in epoch 0, accepts no client appends, and rejects a gap with the sender's epoch", () => {
   const group = groupOf(logOf([]));
   assert.deepEqual([group.role, group.epoch, group.acceptsAppends], ["follower", 0, false]);
   group.receive(OTHER, appendOf(3, { offset: 5, epoch: 2 }, []), 0);
@@ -358,7 +358,7 @@ test("a replica begins as a follower in epoch 0, takes no records, and refuses a
   assert.deepEqual([reply.epoch, reply.diverging !== null], [3, true]);
 });
 
-test("a leader that is refused again and again goes back to offset 0, and no further", () => {
+test("leader: repeated rejections move nextOffset back to 0 and no further", () => {
   const group = leaderOf(logOf([0, 0]));
   for (let round = 10; round < 15; round++) {
     group.receive(OTHER, { ...replyOf(group, 0), round, diverging: { epoch: 0, endOffset: 0 } }, 0);
@@ -366,7 +366,7 @@ test("a leader that is refused again and again goes back to offset 0, and no fur
   }
 });
 
-test("a voter whose answer comes twice counts once", () => {
+test("election: a duplicated vote counts once", () => {
   const voters = [1, 2, 3, 4, 5].map((node) => ({ node, incarnation: 0 }));
   const group = groupOf(new MemoryLog({ startOffset: 0, epoch: 0, voters, records: [] }, 0));
   group.campaign(0);
@@ -380,7 +380,7 @@ test("a voter whose answer comes twice counts once", () => {
   assert.deepEqual(roles, ["prospective", "prospective", "candidate", "candidate", "candidate", "leader"]);
 });
 
-test("a quiet group beats less often and bears as long a stall; a record or a lost answer wakes it", () => {
+test("heartbeats: an idle group sends fewer and tolerates the same stall; an append or a lost reply ends idling", () => {
   const world = new RaftWorld({ random: () => 0 });
   const nodes = VOTERS.map((voter) => world.add(voter, VOTERS));
   for (const node of nodes) world.start(node);
@@ -393,7 +393,7 @@ test("a quiet group beats less often and bears as long a stall; a record or a lo
       for (const node of running) world.tick(node);
       for (let round = 0; round < 8; round++) {
         for (const node of running) node.storing === null ? world.sync(node) : world.storeVote(node);
-        for (const envelope of world.flight.splice(0)) {
+        for (const envelope of world.inFlight.splice(0)) {
           if (envelope.from.node === ME.node && envelope.to.node === OTHER.node) sent += 1;
           if (running.includes(world.nodes.get(envelope.to.node)!) && world.canReceive(envelope)) {
             world.deliver(envelope);
@@ -418,21 +418,21 @@ test("a quiet group beats less often and bears as long a stall; a record or a lo
   assert.equal(pass(3_000), 12);
 });
 
-test("a follower tells of a snapshot's start only when that is durable", () => {
+test("follower: reports a snapshot's start offset only once it is durable", () => {
   const log = logOf([1]);
   const group = groupOf(log);
   drive(group);
   const snapshot = { startOffset: 5, epoch: 1, voters: VOTERS };
-  const startTold = (): number => {
+  const reportedStart = (): number => {
     group.receive(OTHER, { kind: "InstallSnapshot", epoch: 1, round: 1, snapshot, onlyAtEnd: null }, 0);
     return (drive(group).at(-1) as AppendReply).startOffset;
   };
-  assert.equal(startTold(), 0);
+  assert.equal(reportedStart(), 0);
   log.sync();
-  assert.equal(startTold(), 5);
+  assert.equal(reportedStart(), 5);
 });
 
-test("a new leader is ready only when a majority begins where it does", () => {
+test("leader: is ready only once a majority has its log start offset", () => {
   const log = logOf([1, 1, 1], 3);
   log.trimTo(2);
   const group = leaderOf(log);
@@ -448,8 +448,15 @@ function suspectOf(log: MemoryLog, { epoch = 1, minEndOffset = 0 } = {}): RaftGr
 }
 
 const HEARTBEAT: AppendEntries = {
-  ...{ kind: "AppendEntries", epoch: 1, prevOffset: 1, prevEpoch: 1, batches: [] },
-  ...{ commitOffset: 0, startOffset: 0, minMatchOffset: 0, round: 1 },
+  kind: "AppendEntries",
+  epoch: 1,
+  prevOffset: 1,
+  prevEpoch: 1,
+  batches: [],
+  commitOffset: 0,
+  startOffset: 0,
+  minMatchOffset: 0,
+  round: 1,
 };
 
 test("repair: a delayed reply to an earlier repair is ignored", () => {

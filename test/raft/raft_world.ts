@@ -15,31 +15,31 @@ export interface TestNode {
   readonly node: NodeId;
   replica: ReplicaId;
   log: MemoryLog;
-  /** What is on the disk. */
+  /** The persisted vote state. */
   vote: StoredVote & StoredLoss;
   group: RaftGroup | null;
-  /** A vote that is being stored, with the messages that wait for it. */
+  /** A vote that is being persisted, and the messages that wait for it. */
   storing: { readonly vote: StoredVote; readonly messages: readonly Envelope[] } | null;
 }
 
 export interface WorldOptions {
-  /** How long a replica waits beyond the election timeout: any number, taken modulo the timeout. */
+  /** The random part of a replica's election timeout. Any number; it is reduced modulo the timeout. */
   readonly random: (node: NodeId) => number;
-  /** Sees all that happens; also where a test looks for faults. */
+  /** Called for every message sent. Tests check invariants here. */
   readonly onSend?: (envelope: Envelope, sender: TestNode) => void;
-  /** After each input of a replica. */
+  /** Called after each input to a replica. */
   readonly onStep?: (node: TestNode) => void;
   readonly Group?: typeof RaftGroup;
 }
 
 /**
- * Several replicas of one group, played by hand: messages, disks and time move only when the test says so. It is also the
- * shortest example of a driver.
+ * The replicas of one group, stepped manually: messages, disks and time advance only when the test advances them. This
+ * is also the smallest example of a driver.
  */
 export class RaftWorld {
   readonly nodes = new Map<NodeId, TestNode>();
-  /** Messages on their way, oldest first. */
-  flight: Envelope[] = [];
+  /** Messages in flight, oldest first. */
+  inFlight: Envelope[] = [];
   nowMs = 0;
   readonly #options: WorldOptions;
   readonly #Group: typeof RaftGroup;
@@ -49,7 +49,7 @@ export class RaftWorld {
     this.#Group = options.Group ?? RaftGroup;
   }
 
-  /** A node with a replica that is not started yet. */
+  /** Adds a node with a replica, without starting it. */
   add(
     replica: ReplicaId,
     voters: VoterSet,
@@ -67,19 +67,19 @@ export class RaftWorld {
     this.#drive(node);
   }
 
-  /** `state`: what the disk keeps of changes that are not synced; see `MemoryLog.afterCrash()`. */
+  /** `state` is the number of unsynced changes that survive; see `MemoryLog.afterCrash()`. */
   crash(node: TestNode, state?: number): void {
     node.group = null;
     node.storing = null;
     node.log = node.log.afterCrash(state);
   }
 
-  /** Gives the replica an input and does what follows from it. Nothing happens while the process is down. */
-  input<Answer>(node: TestNode, give: (group: RaftGroup) => Answer): Answer | null {
+  /** Applies an input to the replica and processes its output. Does nothing while the process is down. */
+  input<Result>(node: TestNode, action: (group: RaftGroup) => Result): Result | null {
     if (node.group === null) return null;
-    const answer = give(node.group);
+    const result = action(node.group);
     this.#drive(node);
-    return answer;
+    return result;
   }
 
   append(node: TestNode, text: string): boolean {
@@ -120,7 +120,7 @@ export class RaftWorld {
     this.input(node, (group) => group.tick(this.nowMs));
   }
 
-  /** The driver: output first, then what followers with room need. */
+  /** The driver loop: processes the output, then replicates to the followers that have capacity. */
   #drive(node: TestNode): void {
     const group = node.group!;
     this.#options.onStep?.(node);
@@ -133,14 +133,14 @@ export class RaftWorld {
     } else {
       for (const { to, message } of messages) this.#send(node, to, message);
     }
-    if (group.role === "leader" && node.storing === null) this.#feed(node, group);
+    if (group.role === "leader" && node.storing === null) this.#replicate(node, group);
   }
 
-  #feed(node: TestNode, group: RaftGroup): void {
+  #replicate(node: TestNode, group: RaftGroup): void {
     for (const { replica } of this.nodes.values()) {
       for (let range = group.nextAppend(replica); range !== null; range = group.nextAppend(replica)) {
         const message = group.appendOf(range, node.log.read(range.from, range.upTo, 8));
-        if (message === null) throw new Error("What was read at once came too late");
+        if (message === null) throw new Error("A synchronous read returned a stale range");
         this.#send(node, range.to, message);
       }
     }
@@ -149,6 +149,6 @@ export class RaftWorld {
   #send(sender: TestNode, to: ReplicaId, message: RaftMessage): void {
     const envelope = { from: sender.replica, to, message };
     this.#options.onSend?.(envelope, sender);
-    this.flight.push(envelope);
+    this.inFlight.push(envelope);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Fear: a sequence of losses, crashes and changes that nobody has thought of. `SENTINEL_RAFT_SEEDS=20000` runs more seeds, and
- * `SENTINEL_RAFT_SEED=4711` one.
+ * Verifies Raft's invariants under random message loss, crashes and membership changes. `SENTINEL_RAFT_SEEDS=20000`
+ * runs more seeds, and `SENTINEL_RAFT_SEED=4711` runs a single one.
  */
 import assert from "node:assert/strict";
 import process from "node:process";
@@ -15,18 +15,18 @@ function run(seed: number, tally: Tally): void {
   try {
     new RandomRun(seed, tally).run();
   } catch (error) {
-    throw new Error(`SENTINEL_RAFT_SEED=${seed} shows it again`, { cause: error });
+    throw new Error(`Reproduce with SENTINEL_RAFT_SEED=${seed}`, { cause: error });
   }
 }
 
-test("no seed breaks an invariant, and each group works again after the faults", () => {
+test("RandomRun: no seed violates an invariant, and every group recovers when the faults end", () => {
   const tally = newTally();
   if (ONE_SEED !== undefined) return run(Number(ONE_SEED), tally);
   for (let seed = 1; seed <= SEEDS; seed++) run(seed, tally);
-  for (const [what, count] of Object.entries(tally)) assert.ok(count > 0, `no seed had any ${what}`);
+  for (const [event, count] of Object.entries(tally)) assert.ok(count > 0, `no seed had any ${event}`);
 });
 
-test("a seed is the same run each time", () => {
+test("RandomRun is deterministic for a given seed", () => {
   const tallies = [newTally(), newTally()];
   for (const tally of tallies) for (let seed = 1; seed <= 5; seed++) run(seed, tally);
   assert.deepEqual(tallies[0], tallies[1]);

@@ -7,12 +7,12 @@ import { isIn, MemoryLog } from "./memory_log.ts";
 import { type Envelope, RaftWorld, type TestNode } from "./raft_world.ts";
 
 const STEPS = 500;
-/** After the faults: enough for several elections and for a learner to catch up. */
-const CALM_MS = 8_000;
+/** The time allowed for recovery after the faults: enough for several elections and for a learner to catch up. */
+const RECOVERY_MS = 8_000;
 const NODES_MAX = 5;
-const TURNS_MAX = 1_000;
+const ROUNDS_MAX = 1_000;
 
-/** What runs have done together: a run in which nothing happens proves nothing. */
+/** Event counts across runs. They show that the runs actually exercised each behavior. */
 export interface Tally {
   commits: number;
   elections: number;
@@ -38,15 +38,15 @@ export function newTally(): Tally {
 }
 
 /**
- * One group under a network that loses, repeats and reorders, with slow disks, power losses, lost replicas and changes of
- * voters, all chosen by `seed`. Then the faults end, and the group must work again. Throws when an invariant breaks.
+ * Runs one group under faults chosen by `seed`: lost, duplicated and reordered messages, slow disks, power losses, lost
+ * replicas and membership changes. The faults then end, and the group must recover. Throws if an invariant is violated.
  */
 export class RandomRun {
   readonly #random: SeededRandom;
   readonly #world: RaftWorld;
   readonly #invariants: Invariants;
   readonly #tally: Tally;
-  readonly #cut = new Set<string>();
+  readonly #blockedLinks = new Set<string>();
   readonly #reads: { node: TestNode; group: RaftGroup; round: number; committed: number }[] = [];
   readonly #lossPercent: number;
   readonly #syncOdds: number;
@@ -73,7 +73,7 @@ export class RandomRun {
     const count = 3 + random.below(NODES_MAX - 2);
     const all = Array.from({ length: count }, (_, at): ReplicaId => ({ node: at + 1, incarnation: 0 }));
     const voters = all.slice(0, random.pick([1, 3, count]));
-    for (const replica of all) this.#begin(this.#world.add(replica, isIn(voters, replica) ? voters : []));
+    for (const replica of all) this.#start(this.#world.add(replica, isIn(voters, replica) ? voters : []));
   }
 
   run(): void {
@@ -83,7 +83,7 @@ export class RandomRun {
     this.#tally.elections += this.#invariants.electionCount;
   }
 
-  #begin(node: TestNode): void {
+  #start(node: TestNode): void {
     this.#invariants.watch(node);
     const { onTruncate } = node.log;
     node.log.onTruncate = (offset) => {
@@ -109,8 +109,8 @@ export class RandomRun {
 
   #deliver(): void {
     const random = this.#random;
-    const { flight } = this.#world;
-    // A few at a time, and mostly in order: else no group gets far.
+    const { inFlight: flight } = this.#world;
+    // Deliver several messages at a time and mostly in order, or the group would make little progress.
     for (let count = 1 + random.below(6); count > 0 && flight.length > 0; count--) {
       const at = random.below(10) === 0 ? random.below(flight.length) : 0;
       const envelope = flight[at]!;
@@ -121,7 +121,7 @@ export class RandomRun {
   }
 
   #isLost(envelope: Envelope): boolean {
-    return this.#cut.has(`${envelope.from.node}>${envelope.to.node}`) || !this.#world.canReceive(envelope) ||
+    return this.#blockedLinks.has(`${envelope.from.node}>${envelope.to.node}`) || !this.#world.canReceive(envelope) ||
       this.#random.below(100) < this.#lossPercent;
   }
 
@@ -136,7 +136,7 @@ export class RandomRun {
     for (const node of nodes) this.#world.tick(node);
     this.#checkReads();
     const leader = nodes.find(({ group }) => group?.isReady === true);
-    if (leader !== undefined && this.#random.below(8) === 0) this.#feedAll(leader, nodes);
+    if (leader !== undefined && this.#random.below(8) === 0) this.#addLearners(leader, nodes);
   }
 
   #append(node: TestNode): void {
@@ -147,25 +147,30 @@ export class RandomRun {
     this.#reads.push({ node, group: node.group, round, committed });
   }
 
-  /** A leader that a majority has confirmed since the question knows of all that was committed before it. */
+  /**
+   * ReadIndex: a leader confirmed by a majority after a read started must have every record committed before the read.
+   */
   #checkReads(): void {
     for (const { node, group, round, committed } of this.#reads.splice(0)) {
       if (node.group !== group || group.role !== "leader" || group.confirmedRound < round) continue;
       const { committedOffset } = node.log;
-      assert.ok(committedOffset >= committed, `a confirmed leader answers ${committedOffset}, not ${committed}`);
+      assert.ok(
+        committedOffset >= committed,
+        `a confirmed leader has commit offset ${committedOffset}, expected at least ${committed}`,
+      );
       this.#tally.confirmedReads += 1;
     }
   }
 
   #crashOrStart(node: TestNode): void {
-    if (node.group === null) return this.#begin(node);
+    if (node.group === null) return this.#start(node);
     if (this.#random.below(100) >= this.#crashPercent) return;
     this.#tally.crashes += 1;
     const isAll = this.#random.below(6) === 0;
     for (const each of isAll ? this.#world.nodes.values() : [node]) {
       const isPowerLoss = this.#random.below(3) > 0;
       this.#world.crash(each, isPowerLoss ? this.#random.below(each.log.stateCount) : undefined);
-      if (isAll) this.#begin(each);
+      if (isAll) this.#start(each);
     }
     if (isAll || this.#random.below(2) === 0) return;
     for (const other of this.#world.nodes.values()) {
@@ -174,10 +179,10 @@ export class RandomRun {
   }
 
   #changeNetwork(node: TestNode, nodes: readonly TestNode[]): void {
-    if (this.#random.below(3) > 0) return this.#cut.clear();
+    if (this.#random.below(3) > 0) return this.#blockedLinks.clear();
     for (const other of nodes) {
-      if (this.#random.below(2) === 0) this.#cut.add(`${node.node}>${other.node}`);
-      if (this.#random.below(2) === 0) this.#cut.add(`${other.node}>${node.node}`);
+      if (this.#random.below(2) === 0) this.#blockedLinks.add(`${node.node}>${other.node}`);
+      if (this.#random.below(2) === 0) this.#blockedLinks.add(`${other.node}>${node.node}`);
     }
   }
 
@@ -194,26 +199,26 @@ export class RandomRun {
 
   #changeVoters(leader: TestNode, node: TestNode, nodes: readonly TestNode[]): void {
     const { voters } = leader.log;
-    const learners = this.#feedAll(leader, nodes);
-    const gone = voters.find(({ node: id, incarnation }) =>
+    const learners = this.#addLearners(leader, nodes);
+    const lost = voters.find(({ node: id, incarnation }) =>
       this.#world.nodes.get(id)!.replica.incarnation !== incarnation
     );
     let next = [...voters, node.replica];
-    // A replica that is gone for good goes out before another one comes in. Else there are never fewer than three.
-    if (gone !== undefined) next = voters.filter((voter) => voter !== gone);
+    // A lost replica is removed before another is added. Otherwise the group never shrinks below three voters.
+    if (lost !== undefined) next = voters.filter((voter) => voter !== lost);
     else if (voters.length === 1) next = [...voters, ...learners.slice(0, 2)];
     else if (isIn(voters, node.replica)) next = voters.filter((voter) => voter.node !== node.node);
-    if (gone === undefined && next.length < 3) return;
+    if (lost === undefined && next.length < 3) return;
     if (this.#world.input(leader, (group) => group.changeVoters(next)) !== null) this.#tally.voterChanges += 1;
   }
 
-  #feedAll(leader: TestNode, nodes: readonly TestNode[]): ReplicaId[] {
+  #addLearners(leader: TestNode, nodes: readonly TestNode[]): ReplicaId[] {
     const learners = nodes.map(({ replica }) => replica).filter((replica) => !isIn(leader.log.voters, replica));
     this.#world.input(leader, (group) => group.setLearners(learners, this.#world.nowMs));
     return learners;
   }
 
-  /** The node loses its votes, and maybe its log: it begins again as another replica. A majority must be left. */
+  /** The node loses its vote state and possibly its log, and restarts as a new incarnation. A majority must remain. */
   #lose(node: TestNode, leader: TestNode): void {
     const present = leader.log.voters.filter(({ node: id, incarnation }) =>
       this.#world.nodes.get(id)!.replica.incarnation === incarnation
@@ -231,31 +236,31 @@ export class RandomRun {
     node.replica = { node: node.node, incarnation: ++this.#incarnations };
     node.vote = { epoch: 0, votedFor: null };
     if (!keepsLog) node.log = MemoryLog.empty([]);
-    this.#begin(node);
+    this.#start(node);
   }
 
-  /** No more faults: soon there must be a leader, and what it appends must be committed everywhere. */
+  /** Ends all faults. A leader must then be elected, and its append must be committed on all replicas. */
   #recover(): void {
-    this.#cut.clear();
+    this.#blockedLinks.clear();
     const world = this.#world;
-    for (const node of world.nodes.values()) if (node.group === null) this.#begin(node);
-    const untilMs = world.nowMs + CALM_MS;
-    let turns = 0;
+    for (const node of world.nodes.values()) if (node.group === null) this.#start(node);
+    const untilMs = world.nowMs + RECOVERY_MS;
+    let rounds = 0;
     while (world.nowMs < untilMs) {
       this.#settle();
       const nodes = [...world.nodes.values()];
       const leader = nodes.find(({ group }) => group?.acceptsAppends === true);
-      // Again when another leader has replaced it, or has put its own record behind it.
+      // Append again if a new leader has overwritten the record or appended after it.
       if (leader !== undefined && leader.log.records.at(-1)?.text !== "last") world.append(leader, "last");
       if (nodes.every(({ log }) => this.#hasLast(log))) return;
       world.nowMs += 50;
       for (const node of nodes) world.tick(node);
-      if (leader !== undefined && ++turns % 10 === 1) this.#feedAll(leader, nodes);
+      if (leader !== undefined && ++rounds % 10 === 1) this.#addLearners(leader, nodes);
     }
     const states = [...world.nodes.values()].map(({ node, group, log }) =>
       `${node} ${group!.role} ${group!.epoch} ${log.committedOffset}/${log.endOffset}`
     );
-    assert.fail(`the group does not work again: ${states.join(", ")}`);
+    assert.fail(`the group did not recover: ${states.join(", ")}`);
   }
 
   #hasLast(log: MemoryLog): boolean {
@@ -265,11 +270,11 @@ export class RandomRun {
 
   #settle(): void {
     const world = this.#world;
-    let isQuiet = false;
-    for (let turn = 0; !isQuiet; turn++) {
-      assert.ok(turn < TURNS_MAX, "the replicas do not come to rest");
-      isQuiet = world.flight.length === 0;
-      for (const envelope of world.flight.splice(0)) {
+    let isIdle = false;
+    for (let round = 0; !isIdle; round++) {
+      assert.ok(round < ROUNDS_MAX, "the replicas did not become idle");
+      isIdle = world.inFlight.length === 0;
+      for (const envelope of world.inFlight.splice(0)) {
         const node = world.nodes.get(envelope.to.node)!;
         if (node.storing !== null) world.storeVote(node);
         world.deliver(envelope);

@@ -7,29 +7,29 @@ import { batchOf, formatReplica, isIn, MemoryLog, type TestBatch } from "./memor
 import { type Envelope, RaftWorld, type TestNode } from "./raft_world.ts";
 
 const TICK_MS = 50;
-/** One command of a script needs some dozens. */
-const TURNS_MAX = 1_000;
+/** A typical command needs a few dozen rounds. */
+const ROUNDS_MAX = 1_000;
 
 /**
- * The commands of `scripts/*.txt`; `scripts/README.md` explains them. After each command the group runs until nothing is
- * left to do, except what the script holds back. What happened is the command's output.
+ * Executes the commands of `scripts/*.txt`; see `scripts/README.md`. After each command the group runs until it is
+ * idle, apart from what the script holds back. The resulting events are the command's output.
  */
 export class ScriptInterpreter {
   readonly #world: RaftWorld;
   readonly #invariants: Invariants;
   readonly #lines: string[] = [];
-  /** Node N waits 1000 + 100·N ms for its leader, unless a script says otherwise. */
+  /** Node N has an election timeout of 1000 + 100·N ms, unless a script overrides it. */
   readonly #extraMs = new Map<NodeId, number>();
-  readonly #cut = new Set<string>();
+  readonly #blockedLinks = new Set<string>();
   readonly #delayed = new Set<string>();
   readonly #paused = new Set<NodeId>();
   readonly #slowDisks = new Set<NodeId>();
   readonly #slowVotes = new Set<NodeId>();
-  /** By link: what heartbeats and answers said last; the same again is not printed. */
-  readonly #said = new Map<string, string>();
-  /** All that was delivered, for `repeat`. */
+  /** The last heartbeat or reply printed on each link. Repeats are not printed. */
+  readonly #lastPrinted = new Map<string, string>();
+  /** All delivered messages, for `repeat`. */
   readonly #delivered: Envelope[] = [];
-  /** Whether messages are printed. */
+  /** Suppresses the printing of messages. */
   #isQuiet = false;
   readonly #seen = new Map<NodeId, { leads: number; committed: Offset }>();
 
@@ -52,14 +52,14 @@ export class ScriptInterpreter {
   run(command: string, words: readonly string[]): Promise<string> {
     this.#lines.length = 0;
     this.#isQuiet = command === "elect";
-    const answer = this.#control(command, words) ?? this.#operate(command, words);
+    const result = this.#control(command, words) ?? this.#operate(command, words);
     this.#settle();
-    return Promise.resolve([...(answer === "" ? [] : [answer]), ...this.#lines].join("\n"));
+    return Promise.resolve([...(result === "" ? [] : [result]), ...this.#lines].join("\n"));
   }
 
   // ---- Commands ----
 
-  /** The world: nodes, time, network and disks. Null: no such command. */
+  /** Commands for the environment: nodes, time, network and disks. Returns null for other commands. */
   #control(command: string, words: readonly string[]): string | null {
     const [first = "", second = ""] = words;
     switch (command) {
@@ -68,31 +68,31 @@ export class ScriptInterpreter {
       case "tick":
         return this.#pass(Number(first));
       case "wait":
-        return this.#note(() => this.#extraMs.set(Number(first), Number(second)));
+        return this.#silently(() => this.#extraMs.set(Number(first), Number(second)));
       case "cut":
-        return this.#note(() => linksOf(words, this.#world).forEach((link) => this.#cut.add(link)));
+        return this.#silently(() => linksOf(words, this.#world).forEach((link) => this.#blockedLinks.add(link)));
       case "delay":
-        return this.#note(() => linksOf(words, this.#world).forEach((link) => this.#delayed.add(link)));
+        return this.#silently(() => linksOf(words, this.#world).forEach((link) => this.#delayed.add(link)));
       case "heal":
-        return this.#note(() => (this.#cut.clear(), this.#delayed.clear()));
+        return this.#silently(() => (this.#blockedLinks.clear(), this.#delayed.clear()));
       case "repeat":
-        return this.#note(() => this.#repeat(first, second));
+        return this.#silently(() => this.#repeat(first, second));
       case "pause":
-        return this.#note(() => this.#paused.add(Number(first)));
+        return this.#silently(() => this.#paused.add(Number(first)));
       case "resume":
-        return this.#note(() => this.#paused.delete(Number(first)));
+        return this.#silently(() => this.#paused.delete(Number(first)));
       case "slow-disk":
-        return this.#note(() => words.forEach((word) => this.#slowDisks.add(Number(word))));
+        return this.#silently(() => words.forEach((word) => this.#slowDisks.add(Number(word))));
       case "sync":
-        return this.#note(() => words.forEach((word) => this.#slowDisks.delete(Number(word))));
+        return this.#silently(() => words.forEach((word) => this.#slowDisks.delete(Number(word))));
       case "slow-vote":
-        return this.#note(() => words.forEach((word) => this.#slowVotes.add(Number(word))));
+        return this.#silently(() => words.forEach((word) => this.#slowVotes.add(Number(word))));
       case "store":
-        return this.#note(() => words.forEach((word) => this.#slowVotes.delete(Number(word))));
+        return this.#silently(() => words.forEach((word) => this.#slowVotes.delete(Number(word))));
       case "health":
-        return this.#note(() => this.#node(first).log.health = second as LogHealth);
+        return this.#silently(() => this.#node(first).log.health = second as LogHealth);
       case "disk":
-        return this.#note(() => this.#node(first).log.isFull = second === "full");
+        return this.#silently(() => this.#node(first).log.isFull = second === "full");
       case "show":
         return [...this.#world.nodes.values()].map(formatNode).join("\n");
       default:
@@ -100,7 +100,7 @@ export class ScriptInterpreter {
     }
   }
 
-  /** What is done to a replica. */
+  /** Commands for one replica. */
   #operate(command: string, [first = "", ...words]: readonly string[]): string {
     const world = this.#world;
     const { nowMs } = world;
@@ -109,43 +109,43 @@ export class ScriptInterpreter {
     switch (command) {
       case "campaign":
       case "elect":
-        return this.#give(node, (group) => group.campaign(nowMs));
+        return this.#input(node, (group) => group.campaign(nowMs));
       case "append":
-        return words.every((text) => world.append(node, text)) ? "" : `${first} takes no records`;
+        return words.every((text) => world.append(node, text)) ? "" : `${first} rejects the append`;
       case "crash":
-        return this.#note(() => world.crash(node));
+        return this.#silently(() => world.crash(node));
       case "power-loss":
-        return this.#note(() => world.crash(node, 0));
+        return this.#silently(() => world.crash(node, 0));
       case "corrupt":
-        return this.#note(() => this.#loseRecords(node, Number(words[0]), true));
+        return this.#silently(() => this.#loseRecords(node, Number(words[0]), true));
       case "old-copy":
-        return this.#note(() => this.#loseRecords(node, Number(words[0]), false));
+        return this.#silently(() => this.#loseRecords(node, Number(words[0]), false));
       case "start":
-        return this.#note(() => this.#start(node));
+        return this.#silently(() => this.#start(node));
       case "refused":
-        return this.#note(() => this.#refuse(node, words));
+        return this.#silently(() => this.#notifyStopped(node, words));
       case "learners":
-        return this.#give(node, (group) => group.setLearners(others(), nowMs));
+        return this.#input(node, (group) => group.setLearners(others(), nowMs));
       case "voters": {
         const offset = world.input(node, (group) => group.changeVoters(others()));
-        return offset === null ? "not now" : "";
+        return offset === null ? "retry later" : "";
       }
       case "transfer":
-        return world.input(node, (group) => group.transferTo(others()[0]!, nowMs)) === true ? "" : "refused";
+        return world.input(node, (group) => group.transferTo(others()[0]!, nowMs)) === true ? "" : "rejected";
       case "trim":
-        return this.#note(() => node.log.trimTo(Number(words[0])));
+        return this.#silently(() => node.log.trimTo(Number(words[0])));
       case "drop-tombstones":
-        return this.#note(() => node.log.tombstonesDroppedTo = Number(words[0]));
+        return this.#silently(() => node.log.tombstonesDroppedTo = Number(words[0]));
       case "replace":
-        return this.#note(() => this.#replace(node));
+        return this.#silently(() => this.#replace(node));
       case "confirm":
         return this.#confirm(node);
       default:
-        throw new Error(`There is no command ${command}`);
+        throw new Error(`Unknown command ${command}`);
     }
   }
 
-  /** `1:a@1,b@2` is node 1 with these records. What stands behind `learner` is no voter. */
+  /** `1:a@1,b@2` is node 1 with these records. Nodes listed after `learner` are not voters. */
   #addNodes(words: readonly string[]): string {
     const voterWords = words.slice(0, words.includes("learner") ? words.indexOf("learner") : undefined);
     const voters = voterWords.filter((word) => !word.includes("=")).map((word): ReplicaId => replicaOf(word));
@@ -200,8 +200,8 @@ export class ScriptInterpreter {
     this.#start(node);
   }
 
-  /** `witnesses`, or all others, see that the connections of `node` are closed and new ones refused. */
-  #refuse(node: TestNode, witnesses: readonly string[]): void {
+  /** `witnesses` (default: all other nodes) see that the connections to `node` are closed and new ones are refused. */
+  #notifyStopped(node: TestNode, witnesses: readonly string[]): void {
     const all = [...this.#world.nodes.values()].filter((other) => other !== node);
     for (const witness of witnesses.length === 0 ? all : witnesses.map((word) => this.#node(word))) {
       this.#world.input(witness, (group) => group.nodeStopped(node.node, this.#world.nowMs));
@@ -213,7 +213,7 @@ export class ScriptInterpreter {
     this.#settle();
     const { confirmedRound, isReady } = node.group!;
     return isReady && confirmedRound >= round
-      ? `still leads; committed up to ${node.log.committedOffset}`
+      ? `leadership confirmed; committed up to ${node.log.committedOffset}`
       : "not confirmed";
   }
 
@@ -226,53 +226,53 @@ export class ScriptInterpreter {
     return "";
   }
 
-  /** Delivers the last message on `link` that has the word `text` once more. */
+  /** Redelivers the last message on `link` that contains the word `text`. */
   #repeat(link: string, text: string): void {
     const envelope = this.#delivered.findLast((each) =>
       linkOf(each) === link && formatMessage(each.message).split(" ").includes(text)
     );
-    if (envelope === undefined) throw new Error(`${link} has delivered no ${text}`);
+    if (envelope === undefined) throw new Error(`No message with ${text} was delivered on ${link}`);
     this.#world.deliver(envelope);
   }
 
-  #note(act: () => unknown): string {
+  #silently(act: () => unknown): string {
     act();
     return "";
   }
 
-  #give(node: TestNode, input: (group: RaftGroup) => void): string {
+  #input(node: TestNode, input: (group: RaftGroup) => void): string {
     this.#world.input(node, input);
     return "";
   }
 
   #node(word: string): TestNode {
     const node = this.#world.nodes.get(Number(word));
-    if (node === undefined) throw new Error(`There is no node ${word}`);
+    if (node === undefined) throw new Error(`Unknown node ${word}`);
     return node;
   }
 
-  /** Runs until only what the script holds back is left. */
+  /** Runs until only the events that the script holds back remain. */
   #settle(): void {
     const world = this.#world;
-    let isQuiet = false;
-    for (let turn = 0; !isQuiet; turn++) {
-      if (turn === TURNS_MAX) throw new Error("The replicas do not come to rest");
-      isQuiet = true;
+    let isIdle = false;
+    for (let round = 0; !isIdle; round++) {
+      if (round === ROUNDS_MAX) throw new Error("The replicas did not become idle");
+      isIdle = true;
       for (const node of world.nodes.values()) {
         if (node.storing !== null && !this.#slowVotes.has(node.node)) {
           world.storeVote(node);
-          isQuiet = false;
+          isIdle = false;
         }
         if (node.group !== null && !node.log.isSynced && !this.#slowDisks.has(node.node)) {
           world.sync(node);
-          isQuiet = false;
+          isIdle = false;
         }
       }
-      const at = world.flight.findIndex((envelope) => !this.#isHeld(envelope));
+      const at = world.inFlight.findIndex((envelope) => !this.#isHeld(envelope));
       if (at < 0) continue;
-      isQuiet = false;
-      const [envelope] = world.flight.splice(at, 1);
-      if (this.#cut.has(linkOf(envelope!))) continue;
+      isIdle = false;
+      const [envelope] = world.inFlight.splice(at, 1);
+      if (this.#blockedLinks.has(linkOf(envelope!))) continue;
       this.#delivered.push(envelope!);
       world.deliver(envelope!);
     }
@@ -292,9 +292,9 @@ export class ScriptInterpreter {
     const text = formatMessage(message);
     const isRoutine = message.kind === "AppendReply" ||
       (message.kind === "AppendEntries" && message.batches.length === 0);
-    if (isRoutine && this.#said.get(link) === text) return;
-    if (isRoutine) this.#said.set(link, text);
-    this.#lines.push(`${link} ${text}${this.#cut.has(link) ? " (lost)" : ""}`);
+    if (isRoutine && this.#lastPrinted.get(link) === text) return;
+    if (isRoutine) this.#lastPrinted.set(link, text);
+    this.#lines.push(`${link} ${text}${this.#blockedLinks.has(link) ? " (lost)" : ""}`);
   }
 
   #printState(node: TestNode): void {
@@ -305,9 +305,9 @@ export class ScriptInterpreter {
     if (leads > before.leads) this.#lines.push(`${node.node} leads epoch ${leads}`);
     if (committedOffset > before.committed) this.#lines.push(`${node.node} commits up to ${committedOffset}`);
     if (committedOffset < before.committed) {
-      this.#lines.push(`${node.node} empties its log, which begins at ${committedOffset}`);
+      this.#lines.push(`${node.node} resets its log to offset ${committedOffset}`);
     }
-    if (leads < before.leads) this.#lines.push(`${node.node} leads no longer`);
+    if (leads < before.leads) this.#lines.push(`${node.node} steps down`);
     this.#seen.set(node.node, { leads, committed: committedOffset });
   }
 }
@@ -336,50 +336,50 @@ function formatMessage(message: RaftMessage): string {
   switch (message.kind) {
     case "AppendEntries": {
       const { epoch, prevOffset, prevEpoch, batches, commitOffset } = message;
-      const what = batches.length === 0 ? "Heartbeat" : "AppendEntries";
+      const kind = batches.length === 0 ? "Heartbeat" : "AppendEntries";
       const records = (batches as readonly TestBatch[]).map((batch) => ` ${formatBatch(batch)}`).join("");
-      return `${what} epoch ${epoch}, after ${prevOffset}@${prevEpoch}:${records} (committed ${commitOffset})`.replace(
+      return `${kind} epoch ${epoch}, after ${prevOffset}@${prevEpoch}:${records} (committed ${commitOffset})`.replace(
         ": (",
         " (",
       );
     }
     case "AppendReply": {
       const { epoch, matchOffset, diverging, isFull } = message;
-      const differs = diverging === null ? "" : `, differs: my epoch ${diverging.epoch} ends at ${diverging.endOffset}`;
-      return `AppendReply epoch ${epoch}${differs === "" ? `, durable up to ${matchOffset}` : differs}${
+      const rejection = diverging === null ? "" : `, rejected: epoch ${diverging.epoch} ends at ${diverging.endOffset}`;
+      return `AppendReply epoch ${epoch}${rejection === "" ? `, durable up to ${matchOffset}` : rejection}${
         isFull ? ", disk full" : ""
       }`;
     }
     case "InstallSnapshot": {
       const { epoch, snapshot, onlyAtEnd } = message;
-      const condition = onlyAtEnd === null ? "" : ` if your log ends at ${onlyAtEnd}`;
-      return `InstallSnapshot epoch ${epoch}, begin at ${snapshot.startOffset}@${snapshot.epoch}${condition}`;
+      const condition = onlyAtEnd === null ? "" : ` if the log ends at ${onlyAtEnd}`;
+      return `InstallSnapshot epoch ${epoch}, start at ${snapshot.startOffset}@${snapshot.epoch}${condition}`;
     }
     case "RequestVote": {
       const { epoch, endOffset, lastEpoch, isPreVote, isTransfer } = message;
-      const reason = isTransfer ? ", the leader asked me to" : "";
-      return `${
-        isPreVote ? "PreVote" : "RequestVote"
-      } epoch ${epoch}, my log ends at ${endOffset}@${lastEpoch}${reason}`;
+      const reason = isTransfer ? ", leadership transfer" : "";
+      return `${isPreVote ? "PreVote" : "RequestVote"} epoch ${epoch}, log ends at ${endOffset}@${lastEpoch}${reason}`;
     }
     case "VoteReply":
       return `${message.isPreVote ? "PreVoteReply" : "VoteReply"} epoch ${message.epoch}, ${
-        message.isGranted ? "yes" : "no"
+        message.isGranted ? "granted" : "rejected"
       }`;
     case "TimeoutNow":
       return `TimeoutNow epoch ${message.epoch}`;
     case "Present":
       return "Present";
     case "SuspectVote":
-      return `${message.isPreVote ? "PreVoteReply" : "VoteReply"} epoch ${message.epoch}, yes, but I am suspect`;
+      return `${message.isPreVote ? "PreVoteReply" : "VoteReply"} epoch ${message.epoch}, granted by a suspect`;
     case "RepairRequest":
       return `RepairRequest epoch ${message.epoch}`;
     case "RepairReply":
-      return `RepairReply epoch ${message.epoch}, my log ends at ${message.endOffset}`;
+      return `RepairReply epoch ${message.epoch}, log ends at ${message.endOffset}`;
   }
 }
 
-/** `1 leader, epoch 2: a@1 b@1 | c@2 (d@2)`: committed before the bar, not durable in brackets. */
+/**
+ * `1 leader, epoch 2: a@1 b@1 | c@2 (d@2)`: records before the bar are committed; those in parentheses are not durable.
+ */
 function formatNode({ node, replica, group, log }: TestNode): string {
   const parts: string[] = log.startOffset > 0 ? [`from ${log.startOffset}:`] : [];
   for (let offset = log.startOffset; offset <= log.endOffset; offset++) {

@@ -1,4 +1,4 @@
-/** Fear: an election or a commit that Raft forbids. Each script shows one rule; `scripts/README.md` lists them. */
+/** Verifies Raft's election and commit rules. Each script demonstrates one rule; `scripts/README.md` lists them. */
 import { runScripts } from "../scripts/run_scripts.ts";
 import { ScriptInterpreter } from "./script_interpreter.ts";
 

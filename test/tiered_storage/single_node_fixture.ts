@@ -1,56 +1,62 @@
-/** One broker after another over a simulated store, in virtual time. */
+/** A restartable single broker with a simulated object store, running in virtual time. */
 import { SimulatedObjectStore, SimulatedStore } from "../../adapters/simulation/object_store.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { OffsetSpec } from "../../src/partitions/types.ts";
 import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
-import type { RuleOf } from "../../src/cluster/partition_store.ts";
+import type { CommitPolicyFactory } from "../../src/cluster/partition_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { fetchOne, produce, valuesOf } from "../broker/broker_fixture.ts";
-import { OperatedWorld } from "../cluster/operator_fixture.ts";
+import { OperatorFixture } from "../cluster/operator_fixture.ts";
 import type { TestProcess } from "../server/peers/peer_world.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
 const SETTINGS = settingsWith({
-  ...{ data: "/data", scrubBytesPerSecond: 0, offsetsTopicPartitions: 1, retentionCheckMs: 1_000 },
-  ...{ bucket: "s3://simulated", bucketUploadInterval: 1, bucketBlockBytes: 50, bucketCacheBytes: 400 },
+  data: "/data",
+  scrubBytesPerSecond: 0,
+  offsetsTopicPartitions: 1,
+  retentionCheckMs: 1_000,
+  bucket: "s3://simulated",
+  bucketUploadInterval: 1,
+  bucketBlockBytes: 50,
+  bucketCacheBytes: 400,
 });
 
-export class LoneWorld extends OperatedWorld {
+export class SingleNodeFixture extends OperatorFixture {
   readonly store = new SimulatedStore(this.scheduler);
   readonly lines: string[] = [];
   broker!: Broker;
   #ordersLog!: PartitionLog;
   #process: TestProcess | null = null;
 
-  /** A broker with the topic `orders`, whose disk keeps nothing that is uploaded; each value is a segment there. */
-  static async with(...values: string[]): Promise<LoneWorld> {
-    const world = new LoneWorld();
-    await world.restart();
-    await world.done(world.broker.createTopic("orders", { config: { "local.retention.bytes": "0" } }));
-    for (const value of values) await world.upload(value);
-    return world;
+  /** Starts a broker whose topic `orders` keeps no uploaded data locally. Each value is uploaded as one segment. */
+  static async with(...values: string[]): Promise<SingleNodeFixture> {
+    const fixture = new SingleNodeFixture();
+    await fixture.restart();
+    await fixture.done(fixture.broker.createTopic("orders", { config: { "local.retention.bytes": "0" } }));
+    for (const value of values) await fixture.upload(value);
+    return fixture;
   }
 
   get disk(): FaultyDisk {
     return this.#process!.disk;
   }
 
-  /** Kills the broker and starts one, on its disk or on `other`. */
-  async restart(more: Partial<Settings> = {}, other?: FaultyDisk): Promise<void> {
+  /** Kills the broker and starts a new one, on the same disk or on `other`. */
+  async restart(overrides: Partial<Settings> = {}, other?: FaultyDisk): Promise<void> {
     const own = this.#process === null ? new FaultyDisk() : this.crash(this.#process);
     const { platform, clock } = this.#process = this.process("n1", other ?? own);
-    const settings = { ...SETTINGS, ...more };
+    const settings = { ...SETTINGS, ...overrides };
     const log = (_: string, line: string): void => void this.lines.push(line);
     const tier = settings.bucket
       ? new TieredStorage(platform, new SimulatedObjectStore(this.store, clock), settings, log)
       : undefined;
-    const ruleOf: RuleOf = (topic, _partition, opened) => {
+    const commitPolicyOf: CommitPolicyFactory = (topic, _partition, opened) => {
       if (topic === "orders") this.#ordersLog = opened;
       return null;
     };
-    this.broker = (await this.done(Broker.open(platform, settings, { tier, ruleOf }))).broker;
+    this.broker = (await this.done(Broker.open(platform, settings, { tier, commitPolicyOf }))).broker;
     if (tier !== undefined) await this.done(tier.start(this.broker));
   }
 
@@ -79,18 +85,18 @@ export class LoneWorld extends OperatedWorld {
     return (await this.done(this.broker.listOffset("orders", 0, spec)))?.offset;
   }
 
-  /** Joined into one text. */
+  /** Returns the fetched values, concatenated. */
   async values(from: number | "earliest" = "earliest"): Promise<string> {
     const fetched = await this.done(fetchOne(this.broker, "orders", 0, from));
     const text = valuesOf(fetched).join("");
     return fetched.batches.length === 0 ? text : text + await this.values(fetched.batches.at(-1)!.endOffset);
   }
 
-  keys(ending: string): string[] {
-    return [...this.store.objects.keys()].filter((key) => key.endsWith(ending)).sort();
+  keys(suffix: string): string[] {
+    return [...this.store.objects.keys()].filter((key) => key.endsWith(suffix)).sort();
   }
 
-  said(words: RegExp): Promise<void> {
-    return this.until(() => this.lines.some((line) => words.test(line)), `${words} in the log`);
+  waitForLog(pattern: RegExp): Promise<void> {
+    return this.until(() => this.lines.some((line) => pattern.test(line)), `${pattern} in the log`);
   }
 }

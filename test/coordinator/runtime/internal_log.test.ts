@@ -17,12 +17,12 @@ const TEXT: InternalFormat<string> = {
   decode: ({ value }) => {
     if (value === null) return "tombstone";
     const text = new TextDecoder().decode(value);
-    if (text === "damaged") return { fault: "it says so" };
+    if (text === "invalid") return { fault: "bad value" };
     return text === "unknown" ? null : text;
   },
 };
 
-/** A partition that has batches, and room when the test gives it. */
+/** A replica whose append capacity is controlled by the test. */
 class FakeReplica {
   readonly topic = "__texts";
   readonly partition = 0;
@@ -30,24 +30,24 @@ class FakeReplica {
   readonly failure = null;
   epoch = 3;
   readonly batches: RecordBatch[] = [];
-  #room: (() => void) | null = null;
+  #onCapacity: (() => void) | null = null;
 
   get highWatermark(): number {
     return this.batches.length;
   }
 
   fill(): void {
-    this.#room = () => {};
+    this.#onCapacity = () => {};
   }
 
-  makeRoom(): void {
-    const resolve = this.#room;
-    this.#room = null;
+  freeCapacity(): void {
+    const resolve = this.#onCapacity;
+    this.#onCapacity = null;
     resolve?.();
   }
 
-  waitForRoom(): Promise<void> | null {
-    return this.#room === null ? null : new Promise((resolve) => this.#room = resolve);
+  waitForCapacity(): Promise<void> | null {
+    return this.#onCapacity === null ? null : new Promise((resolve) => this.#onCapacity = resolve);
   }
 
   append(batches: readonly RecordBatch[], { epoch }: AppendOptions = {}): ReplicaAppend {
@@ -90,10 +90,10 @@ function put(replica: FakeReplica, text: string, isControl = false): void {
   replica.batches.push(buildRecordBatch([TEXT.encode(text)], { nowMs: 0, baseOffset, isControl }));
 }
 
-test("all records are read in order; control batches and what is not for us are passed over", async () => {
+test("InternalLog.replay reads records in order, skipping control batches and unknown record types", async () => {
   const replica = new FakeReplica();
   for (const text of ["a", "unknown", "b", "c"]) put(replica, text);
-  put(replica, "damaged", true);
+  put(replica, "invalid", true);
   put(replica, "d");
   const read: string[] = [];
   await open(replica).replay(collect(read));
@@ -102,12 +102,12 @@ test("all records are read in order; control batches and what is not for us are 
 
 test("InternalLog.replay logs an invalid record and continues, but fails at a corrupt batch", async () => {
   const replica = new FakeReplica();
-  for (const text of ["a", "damaged", "b"]) put(replica, text);
+  for (const text of ["a", "invalid", "b"]) put(replica, text);
   const read: string[] = [];
   const errors: string[] = [];
   await open(replica, errors).replay(collect(read));
   assert.deepEqual(read, ["a", "invalid tombstone", "b"]);
-  assert.deepEqual(errors, ["Invalid record in __texts-0 at offset 1: it says so. The key is ignored"]);
+  assert.deepEqual(errors, ["Invalid record in __texts-0 at offset 1: bad value. The key is ignored"]);
   replica.batches[2]!.bytes.fill(0xff, BATCH_HEADER_BYTES);
   await assert.rejects(open(replica).replay(collect([])), { code: "storage_error", message: /at offset 2/ });
 });
@@ -116,7 +116,7 @@ test("InternalLog.append rejects and logs a batch that could not be loaded, and 
   const replica = new FakeReplica();
   const errors: string[] = [];
   const log = open(replica, errors);
-  await assert.rejects(log.append(["a", "damaged"]), { code: "invalid_parameter", message: /it says so/ });
+  await assert.rejects(log.append(["a", "invalid"]), { code: "invalid_parameter", message: /bad value/ });
   await assert.rejects(log.append(["unknown"]), { code: "invalid_parameter" });
   await assert.rejects(log.append(new Array<string>(LIMITS.batchRecordsMax + 1).fill("")), { code: "too_large" });
   assert.equal(replica.batches.length, 0);
@@ -139,12 +139,12 @@ deepTest(
   },
 );
 
-test("appends that wait for room keep their order, and are refused when the epoch is over", async () => {
+test("InternalLog.append keeps the order of queued appends, and rejects them after an epoch change", async () => {
   const replica = new FakeReplica();
   const log = open(replica);
   replica.fill();
   const waiting = ["a", "b"].map((text) => log.append([text]));
-  replica.makeRoom();
+  replica.freeCapacity();
   const next = log.append(["c"]);
   await Promise.all([...waiting, next]);
   const stored = replica.batches.map((batch) => readRecords(batch)).flatMap((records) => {
@@ -156,7 +156,7 @@ test("appends that wait for room keep their order, and are refused when the epoc
   replica.fill();
   const late = ["d", "e"].map((text) => log.append([text]));
   replica.epoch += 1;
-  replica.makeRoom();
+  replica.freeCapacity();
   for (const each of late) await assert.rejects(each, { code: "not_leader" });
   assert.equal(replica.batches.length, 3);
 });

@@ -17,8 +17,8 @@ import { fetchOne, isLogOf, openBroker, produce, values } from "../../broker/bro
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const hasCode = (code: string) => (thrown: unknown): boolean => thrown instanceof SentinelError && thrown.code === code;
 
-test("murmur2Partition() spreads keys as the Java client does", () => {
-  // Kafka's own vectors for murmur2 (UtilsTest.java), made positive, modulo 1000.
+test("murmur2Partition() matches the Java client", () => {
+  // Kafka's murmur2 test vectors (UtilsTest.java). The partition is the positive hash modulo 1000.
   const vectors = {
     "21": -973932308,
     "foobar": -790332482,
@@ -31,7 +31,7 @@ test("murmur2Partition() spreads keys as the Java client does", () => {
   assert.equal(murmur2Partition(new Uint8Array(0), 1_000), (275646681 & 0x7fffffff) % 1_000);
 });
 
-test("fnv1aPartition() and RoundRobin choose as the reference does", () => {
+test("fnv1aPartition() and RoundRobin match their test vectors", () => {
   const vectors = { "user-123": [2, 4, 3], "user-1": [1, 3, 4], "order": [2, 5, 7], "key1": [2, 2, 7] } as const;
   for (const [key, expected] of Object.entries(vectors)) {
     assert.deepEqual([3, 7, 16].map((count) => fnv1aPartition(utf8(key), count)), expected);
@@ -41,7 +41,7 @@ test("fnv1aPartition() and RoundRobin choose as the reference does", () => {
   assert.deepEqual(Array.from({ length: 7 }, () => roundRobin.next(3)), [1, 2, 0, 1, 2, 0, 1]);
 });
 
-test("the broker's partitioner decides where records without a partition go", async () => {
+test("produceRecords() uses the configured partitioner for records without a partition", async () => {
   const records = ["user-123", "user-1", "order", "key1"].map((key) => ({
     record: { key: utf8(key), value: utf8(key), headers: [] },
   }));
@@ -62,7 +62,7 @@ test("the broker's partitioner decides where records without a partition go", as
   }
 });
 
-test("produceRecords() keeps the order of each partition and tells which record went where", async () => {
+test("produceRecords() preserves per-partition order and reports each record's partition", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { partitions: 3 });
@@ -87,7 +87,7 @@ test("produceRecords() keeps the order of each partition and tells which record 
   assert.equal(seen.size, 30);
 });
 
-test("keys, values, headers and timestamps are stored and read as they came", async () => {
+test("produceRecords() stores keys, values, headers and timestamps unchanged", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const record = {
@@ -101,7 +101,7 @@ test("keys, values, headers and timestamps are stored and read as they came", as
   assert.deepEqual(readRecords(batches[0]!), [{ ...record, offset: 0 }]);
 });
 
-test("expectedOffset appends at that offset only, and one of several wins", async () => {
+test("produceRecords() with expectedOffset lets exactly one of several concurrent appends succeed", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "first");
@@ -117,7 +117,7 @@ test("expectedOffset appends at that offset only, and one of several wins", asyn
   }
 });
 
-test("LogAppendTime stamps the broker's clock; CreateTime keeps the producer's", async () => {
+test("produceRecords() stamps the broker's time on a LogAppendTime topic", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders", { config: { "message.timestamp.type": "LogAppendTime" } });
@@ -131,7 +131,7 @@ test("LogAppendTime stamps the broker's clock; CreateTime keeps the producer's",
   assert.equal((readRecords(batches[0]!) as { timestamp: number }[])[0]!.timestamp, clock.nowMs());
 });
 
-test("offsetFor() finds the first record at or after a time, in compressed batches and behind a trim too", async () => {
+test("offsetFor() finds the first record at or after a timestamp, including in compressed batches and after a trim", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   const now = clock.nowMs();
@@ -152,7 +152,7 @@ test("offsetFor() finds the first record at or after a time, in compressed batch
   }
   assert.deepEqual(await broker.offsetFor("orders", 0, now + 81), { offset: 9, timestamp: -1 });
   assert.deepEqual(await broker.offsetFor("orders", 0, "earliest"), { offset: 0, timestamp: -1 });
-  // The newest record of a batch that a trim cuts through lies below the log start: the search goes on behind it.
+  // If a trim leaves a batch's newest record below the log start offset, the search continues after that batch.
   for (const [offset, timestamp] of [[9, now + 500], [10, now], [11, now + 400]] as const) {
     assert.equal(await produce(broker, "orders", "x", 0, timestamp), offset);
   }
@@ -165,7 +165,7 @@ test("offsetFor() finds the first record at or after a time, in compressed batch
   assert.equal((await broker.offsetFor("orders", 0, now + 1_040)).offset, 14);
 });
 
-test("deleteRecordsBefore() refuses what is no offset of the partition and harms nothing", async () => {
+test("deleteRecordsBefore() rejects invalid offsets without affecting the partition", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "a");
@@ -176,40 +176,40 @@ test("deleteRecordsBefore() refuses what is no offset of the partition and harms
   assert.equal(await produce(broker, "orders", "b"), 1);
 });
 
-test("retention by the clock takes old segments, again and again", async () => {
+test("retention periodically deletes expired segments", async () => {
   await using opened = await openBroker({ retentionCheckMs: 1_000 });
   const { broker, clock } = opened;
   await broker.createTopic("orders", { config: { "segment.bytes": "100", "retention.ms": "5000" } });
   for (let count = 0; count < 5; count++) await produce(broker, "orders", `${count}`);
   clock.advance(7_000);
-  for (let turn = 0; turn < 100 && (await fetchOne(broker, "orders")).logStart === 0; turn++) {
+  for (let tick = 0; tick < 100 && (await fetchOne(broker, "orders")).logStart === 0; tick++) {
     await new Promise((resolve) => setTimeout(resolve, 0));
     clock.advance(1_000);
   }
   assert.ok((await fetchOne(broker, "orders")).logStart > 0);
 });
 
-test("close() ends appends with shutting_down and keeps what was acknowledged; a second close is nothing", async () => {
+test("close() is idempotent, fails later appends with shutting_down, and retains acknowledged records", async () => {
   const { broker, disk } = await openBroker();
   await produce(broker, "orders", "kept");
   await Promise.all([broker.close(), broker.close()]);
   await assert.rejects(produce(broker, "orders", "late"), hasCode("shutting_down"));
   assert.equal(disk.openFiles, 0);
-  await using again = await openBroker({}, disk);
-  assert.deepEqual(await values(again.broker, "orders"), ["kept"]);
+  await using reopened = await openBroker({}, disk);
+  assert.deepEqual(await values(reopened.broker, "orders"), ["kept"]);
 });
 
-test("all that was acknowledged before a stop is there after it, 60 of 60 times", async () => {
+test("close() makes all acknowledged records survive a power loss, in 60 runs", async () => {
   for (let round = 0; round < 60; round++) {
     const { broker, disk } = await openBroker();
     const produced = await Promise.all(Array.from({ length: 10 }, (_, count) => produce(broker, "orders", `${count}`)));
     await broker.close();
-    await using again = await openBroker({}, disk.crash("lost"));
-    assert.equal((await values(again.broker, "orders")).length, produced.length);
+    await using reopened = await openBroker({}, disk.crash("lost"));
+    assert.equal((await values(reopened.broker, "orders")).length, produced.length);
   }
 });
 
-test("interval and os acknowledge after the write; interval syncs when its time is over", async () => {
+test("durability interval and os acknowledge before fsync, and interval syncs after the flush interval", async () => {
   for (const durability of ["interval", "os"] as const) {
     await using opened = await openBroker({ durability, flushIntervalMs: 100 });
     const { broker, disk, clock } = opened;
@@ -227,7 +227,7 @@ test("interval and os acknowledge after the write; interval syncs when its time 
   }
 });
 
-deepTest("waitForRoom() bounds the queue and wakes in order; a new request does not overtake", async () => {
+deepTest("waitForCapacity() limits the append queue and wakes waiters in FIFO order", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 1_000_000_000, batchBytesMax: LIMITS.batchBytesMax });
   const settings = { durability: "os", log: SETTINGS } as const;
@@ -253,18 +253,18 @@ deepTest("waitForRoom() bounds the queue and wakes in order; a new request does 
     buildRecordBatch([{ key: null, value: new Uint8Array(1_000_000), headers: [] }], { nowMs: 1 });
   const acknowledged = [];
   let appended = 0;
-  while (replica.waitForRoom() === null) {
+  while (replica.waitForCapacity() === null) {
     acknowledged.push(replica.append([big()]).acknowledged);
     appended += 1;
   }
   assert.ok(log.pendingBytes > LIMITS.logPendingBytesMax && log.pendingBytes < LIMITS.logPendingBytesMax + 1_100_000);
   const order: number[] = [];
-  const waits = [1, 2, 3].map((who) => replica.waitForRoom()!.then(() => void order.push(who)));
+  const waits = [1, 2, 3].map((waiter) => replica.waitForCapacity()!.then(() => void order.push(waiter)));
   first.resolve();
   await isSecond.promise;
-  // There is room for one more, and three have waited longer.
+  // There is capacity for another batch, but three callers are already waiting.
   assert.ok(log.pendingBytes < LIMITS.logPendingBytesMax && log.pendingBytes > LIMITS.logPendingBytesMax / 2);
-  waits.push(replica.waitForRoom()!.then(() => void order.push(4)));
+  waits.push(replica.waitForCapacity()!.then(() => void order.push(4)));
   second.resolve();
   await Promise.all([...waits, ...acknowledged]);
   assert.deepEqual(order, [1, 2, 3, 4]);
@@ -272,10 +272,10 @@ deepTest("waitForRoom() bounds the queue and wakes in order; a new request does 
   await replica.close(new SentinelError("shutting_down", "Test"));
 });
 
-test("a request that comes just as its topic is made goes behind those that waited for it", async () => {
+test("produceRecords() preserves order for a request that arrives just as its topic is auto-created", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
-  // The memory's disk takes no turns: so many steps behind its last sync lies every moment until all have appended.
+  // The memory disk uses only microtasks, so these delays cover every point between the last fsync and the appends.
   for (let steps = 0; steps < 150; steps++) {
     const topic = `topic-${steps}`;
     const isAnnounced = Promise.withResolvers<void>();
@@ -286,12 +286,12 @@ test("a request that comes just as its topic is made goes behind those that wait
     await isAnnounced.promise;
     for (let step = 0; step < steps; step++) await undefined;
     await Promise.all([...waiting, produce(broker, topic, "third")]);
-    assert.deepEqual(await values(broker, topic), ["first", "second", "third"], `${steps} steps behind the sync`);
+    assert.deepEqual(await values(broker, topic), ["first", "second", "third"], `${steps} microtasks after the fsync`);
   }
 });
 
 deepTest(
-  "large requests that wait for a disk are refused at three quarters of the memory; small ones go on",
+  "produceRecords() rejects large requests at three quarters of brokerPendingBytesMax, and still accepts small ones",
   async () => {
     const disk = new FaultyDisk();
     await using opened = await openBroker({}, disk);
@@ -299,7 +299,7 @@ deepTest(
     for (const topic of ["slow", "other"]) await broker.createTopic(topic, { config: { "segment.bytes": "2000000" } });
     const written = Promise.withResolvers<void>();
     disk.before = ({ path }) => path.includes("slow-0") ? written.promise : undefined;
-    // A batch has 72 bytes more than its one value, and its request counts as much again.
+    // A batch with one record is 72 bytes larger than its value, and the request's copy is counted as well.
     const send = (topic: string, bytes: number) => produce(broker, topic, "x".repeat(bytes - 72), 0);
     const waiting = Array.from({ length: 0.75 * LIMITS.brokerPendingBytesMax / 2 ** 21 }, () => send("slow", 2 ** 20));
     try {
