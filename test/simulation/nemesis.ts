@@ -59,7 +59,7 @@ export class Nemesis {
         return await this.#exhaustDescriptors(random);
       case "slow disk":
         return await this.#slowDisk(random);
-      case "cut link":
+      case "blocked link":
         return await this.#blockLink(random);
       case "lost connections":
         world.networks.resetBetween(`client${random.below(world.configuration.clients)}`, BROKER_ADDRESS.host);
@@ -69,7 +69,7 @@ export class Nemesis {
         return;
       case "bit rot":
         return await this.#corruptOffline(() => corruptLog(world, random));
-      case "bad index":
+      case "corrupt index":
         return await this.#corruptOffline(() => corruptIndex(world, random));
       case "stale sector":
         return await this.#restoreSector(random);

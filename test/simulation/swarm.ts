@@ -19,12 +19,12 @@ export const FAULT_NAMES = [
   "disk full",
   "no descriptors",
   "slow disk",
-  "cut link",
+  "blocked link",
   "lost connections",
   "clock jump",
   "bit rot",
   "stale sector",
-  "bad index",
+  "corrupt index",
 ] as const;
 
 export type FaultName = typeof FAULT_NAMES[number];
@@ -89,8 +89,8 @@ export const SCENARIOS: Readonly<Record<string, Partial<SwarmConfiguration>>> = 
   calm: { faults: [] },
   power: { faults: ["power", "crash in recovery"], durability: "fsync" },
   disk: { faults: ["failed sync", "failed write", "failed read", "disk full", "no descriptors", "kill"] },
-  rot: { faults: ["bit rot", "stale sector", "bad index", "stop"], segmentBytes: 2_000, engines: "log" },
-  network: { faults: ["cut link", "lost connections", "kill"] },
+  rot: { faults: ["bit rot", "stale sector", "corrupt index", "stop"], segmentBytes: 2_000, engines: "log" },
+  network: { faults: ["blocked link", "lost connections", "kill"] },
 };
 
 export function drawConfiguration(random: SimulatedRandom, scenario: string): SwarmConfiguration {

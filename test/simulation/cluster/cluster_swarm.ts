@@ -33,15 +33,15 @@ export interface ClusterConfiguration extends HostsConfiguration {
 export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfiguration>>> = {
   cluster: {},
   "cluster-five": { nodes: 5 },
-  "cluster-moves": { faults: ["move", "move", "crash at an effect", "cut off"], faultEveryMs: 300 },
+  "cluster-moves": { faults: ["move", "move", "crash after disk effect", "isolation"], faultEveryMs: 300 },
   "cluster-corruption": {
-    faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "cut off", "power of all"],
+    faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "isolation", "cluster power loss"],
     faultEveryMs: 500,
   },
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
   "cluster-calm": { faults: [] },
   "cluster-power": {
-    faults: ["power", "power of all", "power of all"],
+    faults: ["power", "cluster power loss", "cluster power loss"],
     faultEveryMs: 1_500,
     hasEarlyFaults: false,
     thinkMs: 40,

@@ -19,8 +19,8 @@ export const HOST_FAULTS: Faults<HostsRun> = {
   "kill": (injection) => restartAfter(injection, [injection.host], (host) => host.kill()),
   "stop": (injection) => restartAfter(injection, [injection.host], (host) => host.stop()),
   "power": (injection) => losePower(injection, [injection.host]),
-  "power of all": (injection) => losePower(injection, injection.world.hosts),
-  "crash at an effect": async (injection) => {
+  "cluster power loss": (injection) => losePower(injection, injection.world.hosts),
+  "crash after disk effect": async (injection) => {
     const { world, host, random } = injection;
     // A second crash hits the recovery from the first.
     for (let left = random.between(1, 2); left > 0 && await afterEffects(injection, random.between(1, 30)); left -= 1) {
@@ -28,8 +28,8 @@ export const HOST_FAULTS: Faults<HostsRun> = {
       else await losePower(injection, random.chance(1, 4) ? world.hosts : [host]);
     }
   },
-  "cut off": (injection) => blockLinks(injection, linksOf(injection).flat()),
-  "cut one way": (injection) => {
+  "isolation": (injection) => blockLinks(injection, linksOf(injection).flat()),
+  "one-way partition": (injection) => {
     const direction = injection.random.below(2);
     return blockLinks(
       injection,

@@ -17,11 +17,11 @@ export const REPLICA_CORRUPTION: Faults<ReplicasWorld> = {
 };
 
 export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
-  "hand-over": ({ world, host }) => void world.leaders[0]?.replica.transferLeadershipTo(host.node),
+  "leadership transfer": ({ world, host }) => void world.leaders[0]?.replica.transferLeadershipTo(host.node),
   // A firewall that refuses connections is indistinguishable from a process that has exited.
-  "false alarm": ({ world, host }) => world.network.notifyStopped(host),
+  "false failure report": ({ world, host }) => world.network.notifyStopped(host),
   // The isolated leader keeps accepting records while one or two others become leader, so the logs diverge.
-  "leader taken for dead": async ({ world, host: next, random }) => {
+  "leader presumed dead": async ({ world, host: next, random }) => {
     const host = world.hosts.find(({ isLeading }) => isLeading) ?? next;
     const links = linksOf({ world, host }).flat();
     world.network.notifyStopped(host);
@@ -39,7 +39,7 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
     host.loseDisk();
   },
   "move": (injection) => reassign(injection, Math.max(injection.world.members.length, 3)),
-  "more or fewer replicas": (injection) => reassign(injection, injection.random.between(1, 5)),
+  "resize": (injection) => reassign(injection, injection.random.between(1, 5)),
 };
 
 /** Reassigns the partition, even during another reassignment. Replicas that are no longer assigned keep running. */

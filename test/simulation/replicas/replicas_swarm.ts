@@ -33,20 +33,35 @@ export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfigu
     replicas: 3,
     hostsMax: 3,
     faultEveryMs: 300,
-    faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "cut off", "power of all", "leader taken for dead"],
+    faults: [
+      CORRUPTION,
+      CORRUPTION,
+      CORRUPTION,
+      "kill",
+      "stop",
+      "isolation",
+      "cluster power loss",
+      "leader presumed dead",
+    ],
   },
   "replicas-growth": {
     replicas: 1,
     hostsMax: 3,
     faultEveryMs: 150,
-    faults: ["move", CORRUPTION, CORRUPTION, "cut one way", "cut off"],
+    faults: ["move", CORRUPTION, CORRUPTION, "one-way partition", "isolation"],
   },
   "replicas-leaders": {
     replicas: 3,
     hostsMax: 3,
     faultEveryMs: 300,
     thinkMs: 40,
-    faults: ["hand-over", "leader taken for dead", "leader taken for dead", "cut one way", "crash at an effect"],
+    faults: [
+      "leadership transfer",
+      "leader presumed dead",
+      "leader presumed dead",
+      "one-way partition",
+      "crash after disk effect",
+    ],
   },
 };
 
