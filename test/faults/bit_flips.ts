@@ -200,7 +200,7 @@ export const bitFlips: Fault = {
       trials: cycles,
       inSegments,
       reported: inSegments,
-      refusedStarts: failedStarts,
+      failedStarts,
       rejectedReads: total.rejections,
       recordsRead: total.records,
       served: 0,

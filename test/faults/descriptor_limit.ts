@@ -117,6 +117,6 @@ export const descriptorLimit: Fault = {
       acknowledged += ledger.acknowledgedCount;
       onProgress(done + 1, `${topicsCreated} topics`);
     }
-    return { cycles, topics: topicsCreated, refusals: rejections, acknowledged, lost: 0 };
+    return { cycles, topics: topicsCreated, rejections, acknowledged, lost: 0 };
   },
 };

@@ -72,7 +72,7 @@ function fullDisk(name: string, system: FileSystemKind): Fault {
         acknowledged += ledger.acknowledgedCount;
         onProgress(done + 1, `${rejections} rejections`);
       }
-      return { cycles, refusals: rejections, acknowledged, lost: 0 };
+      return { cycles, rejections, acknowledged, lost: 0 };
     },
   };
 }

@@ -80,7 +80,7 @@ function ioErrors(name: string, calls: FailingCall): Fault {
         acknowledged += ledger.acknowledgedCount;
         onProgress(done + 1, `${rejections} rejections, ${failedCalls} failed calls`);
       }
-      return { cycles, refusals: rejections, failedCalls, acknowledged, lost: 0 };
+      return { cycles, rejections, failedCalls, acknowledged, lost: 0 };
     },
   };
 }

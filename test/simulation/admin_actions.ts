@@ -53,7 +53,7 @@ async function create(
   const durability: Durability = random.chance(1, 3)
     ? random.pick(["fsync", "interval", "os"])
     : configuration.durability;
-  const isRetained = configuration.usesRetention && random.chance(1, 2);
+  const hasRetention = configuration.usesRetention && random.chance(1, 2);
   const isCompacted = configuration.usesCompaction && random.chance(1, 2);
   const { engines } = configuration;
   const engine = engines === "both" ? random.stream("engine").pick(["log", "lsm"] as const) : engines;
@@ -64,9 +64,9 @@ async function create(
       "index.interval.bytes": String(configuration.indexIntervalBytes),
       "storage.engine": engine,
       durability,
-      ...(isRetained ? { "retention.bytes": String(configuration.segmentBytes * 3) } : {}),
+      ...(hasRetention ? { "retention.bytes": String(configuration.segmentBytes * 3) } : {}),
       ...(isCompacted ? COMPACTION : {}),
-      ...(isCompacted && isRetained ? { "cleanup.policy": "compact,delete" } : {}),
+      ...(isCompacted && hasRetention ? { "cleanup.policy": "compact,delete" } : {}),
     },
   });
   const { topicId, partitions: described } = await client.describeTopic(slot.name);
@@ -78,7 +78,7 @@ async function create(
   slot.topic = new TopicModel(slot.name, topicId, {
     partitions,
     durability,
-    hasRetention: isRetained,
+    hasRetention,
     isCompacted,
     engine,
   });

@@ -62,7 +62,7 @@ export async function appendIfMatch(
       isCompacted: topic.isCompacted,
     },
   );
-  const isStrict = topic.durability === "fsync";
+  const isDurable = topic.durability === "fsync";
   const { powerLosses } = world.node;
   try {
     const outcomes = await unlessHalted(
@@ -81,7 +81,7 @@ export async function appendIfMatch(
     world.probes.sometimes("an If-Match append succeeded");
     recordAck(world, partition, [sent], {
       ...outcome.ack,
-      isDurable: isStrict && topic.durability === "fsync",
+      isDurable: isDurable && topic.durability === "fsync",
       powerLosses,
     });
   } catch (thrown) {

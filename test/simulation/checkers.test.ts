@@ -39,8 +39,8 @@ class Fixture {
     return sent;
   }
 
-  acknowledged(first: number, records: readonly SentRecord[], isStrict = true): Observation {
-    return { kind: "acknowledged", partition: this.partition, first, records, isDurable: isStrict };
+  acknowledged(first: number, records: readonly SentRecord[], isDurable = true): Observation {
+    return { kind: "acknowledged", partition: this.partition, first, records, isDurable };
   }
 
   read(from: number, records: readonly SentRecord[], other: Partial<ReadResponse> = {}): ReadResponse {
@@ -153,7 +153,7 @@ test("watermarks and noAckedLoss reject a log or a read that lacks acknowledged 
     requested: 2,
     earliest: 0,
     tail: 1,
-    before: { strictEnd: 2 },
+    before: { durableEnd: 2 },
   }, "I18");
   violates(noAckedLoss, fixture, fixture.read(0, [sent[0]!], { next: 2, highWatermark: 2 }), "I18");
 });
@@ -170,7 +170,7 @@ test("checkMemoryLimits rejects too many in-flight requests or buffered bytes (I
   }
 });
 
-test("newestPerKey and consecutiveReads reject a lost latest record and decreasing offsets under compaction (I28)", () => {
+test("newestPerKey rejects a lost newest record, and consecutiveReads decreasing offsets (I28)", () => {
   const fixture = new Fixture("fsync", true);
   const { partition, model } = fixture;
   const sent: SentRecord[] = [];
@@ -180,7 +180,7 @@ test("newestPerKey and consecutiveReads reject a lost latest record and decreasi
   const superseded = sent.findIndex(({ key }) => key === sent[last]!.key);
   for (const check of [noAckedLoss, oneRecordPerOffset]) check(fixture.acknowledged(0, sent), model);
   const finalState = { kind: "final", partition, logStart: 0, end: sent.length } as const;
-  const response = { ...fixture.read(0, sent), asked: null, next: sent.length, highWatermark: sent.length };
+  const response = { ...fixture.read(0, sent), requested: null, next: sent.length, highWatermark: sent.length };
   const without = (index: number): ReadResponse => ({
     ...response,
     records: response.records.filter((_, at) => at !== index),
@@ -195,7 +195,7 @@ test("newestPerKey and consecutiveReads reject a lost latest record and decreasi
   violates(consecutiveReads, fixture, { ...response, requested: 0, records: backwards }, "I20");
 });
 
-test("newestOfKey rejects an older record, a tombstone, another key, no record and a stale high watermark (I28, I24)", () => {
+test("newestOfKey rejects a stale, deleted, wrong or missing record, and a stale high watermark (I28, I24)", () => {
   const fixture = new Fixture("fsync", true);
   const { partition, model } = fixture;
   const ofKey = (key: string, isTombstone: boolean): SentRecord => {

@@ -153,13 +153,13 @@ export class ClientActor {
         }),
     );
     const records = created.map(({ record }) => record);
-    const { bootCount: life, powerLosses } = world.node;
+    const { bootCount, powerLosses } = world.node;
     const parameters = {
       topic: slot.name,
       partition: partition.partition,
       acks: random.pick(["all", "all", "leader", "none"] as const),
     };
-    const isStrict = topic.durability === "fsync";
+    const isDurable = topic.durability === "fsync";
     // All partitions in the LSM store share one WAL.
     const log = topic.engine === "lsm" ? LSM_DIRECTORY : `${slot.name}-${partition.partition}`;
     const syncHadFailed = world.node.failedSyncs.has(log);
@@ -171,7 +171,7 @@ export class ClientActor {
       if (acks.length === 0) {
         return true;
       }
-      if (syncHadFailed && world.node.bootCount === life) {
+      if (syncHadFailed && world.node.bootCount === bootCount) {
         world.violate("I46", `${partition.name} acknowledged a produce request that was sent after a failed sync`);
       }
       recordAck(
@@ -180,7 +180,7 @@ export class ClientActor {
         created.map(({ sent }) =>
           sent
         ),
-        { ...acks[0]!, isDurable: isStrict && topic.durability === "fsync", powerLosses },
+        { ...acks[0]!, isDurable: isDurable && topic.durability === "fsync", powerLosses },
       );
       return true;
     } catch (thrown) {
@@ -219,22 +219,22 @@ export class ClientActor {
   ): Promise<number | null> {
     const { world } = this;
     const { topic } = partition;
-    const { highWatermark, logStart, durableEnd: strictEnd } = partition;
-    const before = { highWatermark, logStart, strictEnd };
-    const asked = typeof from.offset === "number" ? from.offset : null;
+    const { highWatermark, logStart, durableEnd } = partition;
+    const before = { highWatermark, logStart, durableEnd };
+    const requested = typeof from.offset === "number" ? from.offset : null;
     const { powerLosses } = world.node;
     try {
       const response = await client.fetch({ topic: topic.name, partition: partition.partition, ...from });
       // A response that was in flight during a power loss may contain records that have since been lost.
       if (world.node.powerLosses !== powerLosses && !topic.isAlwaysFsync) return null;
-      world.observe({ kind: "read", partition, requested: asked, before, ...response });
+      world.observe({ kind: "read", partition, requested, before, ...response });
       world.probes.sometimes("a long poll returned records", from.waitMs > 0 && response.records.length > 0);
       return response.next;
     } catch (thrown) {
-      if (thrown instanceof SentinelError && thrown.code === "offset_out_of_range" && asked !== null) {
+      if (thrown instanceof SentinelError && thrown.code === "offset_out_of_range" && requested !== null) {
         const { earliest, tail } = thrown.facts;
         if (typeof earliest === "number" && typeof tail === "number") {
-          world.observe({ kind: "out-of-range", partition, requested: asked, earliest, tail, before });
+          world.observe({ kind: "out-of-range", partition, requested, earliest, tail, before });
         }
       }
       this.onFailure(thrown);

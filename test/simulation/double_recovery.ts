@@ -29,7 +29,8 @@ export async function recoverTwice(world: World, random: SimulatedRandom): Promi
   if (second?.outcome === uninterrupted.outcome) return;
   world.violate(
     "I45",
-    `recovery killed after effect ${crashAfterEffect} ended with\n${second?.outcome}\nexpected\n${uninterrupted.outcome}`,
+    `recovery killed after effect ${crashAfterEffect} ended with\n${second?.outcome}\n` +
+      `expected\n${uninterrupted.outcome}`,
   );
 }
 

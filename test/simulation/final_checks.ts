@@ -123,13 +123,14 @@ async function produceEverywhere(world: World, actor: ClientActor): Promise<void
 
 /** Every request that is still being retried must now succeed. */
 async function completeRetries(world: World, actor: ClientActor): Promise<void> {
+  // The stream name seeds the RNG, so changing it would change every seed's run.
   const random = world.random.stream("last answers");
   for (const sender of world.retryingSenders) {
     const startMs = actor.clock.monotonicMs();
     const { slot, topic } = sender;
     const isServed = (): boolean =>
       world.model.slots.includes(slot) && slot.topic === topic &&
-      topic.partitions.every(({ isCorrupt: isDamaged }) => !isDamaged);
+      topic.partitions.every(({ isCorrupt }) => !isCorrupt);
     while (!sender.isDone && isServed() && world.violation === null) {
       await sender.step(actor, random);
       if (actor.clock.monotonicMs() - startMs > RECOVERY_MS_MAX) {

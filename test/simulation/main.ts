@@ -123,7 +123,8 @@ async function main(options: Options): Promise<number> {
   const hash = [first, second].map((word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
   if (options.showsProbes) console.log(`${events} events, ${Math.round(events / seconds)} per second`);
   console.log(
-    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds per CPU second, ${violations} violations, trace ${hash}`,
+    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds per CPU second, ` +
+      `${violations} violations, trace ${hash}`,
   );
   return violations === 0 ? 0 : 1;
 }

@@ -144,10 +144,10 @@ export class Nemesis {
 
   async #slowDisk(random: SimulatedRandom): Promise<void> {
     const world = this.#world;
-    const { latency: pace } = world.node;
-    pace.timing = { cachedUs: 500, syncUs: 50_000, stallOneIn: 20, stallUs: random.pick([1_000_000, 30_000_000]) };
+    const { latency } = world.node;
+    latency.timing = { cachedUs: 500, syncUs: 50_000, stallOneIn: 20, stallUs: random.pick([1_000_000, 30_000_000]) };
     await world.sleep(random.between(100, 3_000));
-    pace.timing = world.configuration.diskTiming;
+    latency.timing = world.configuration.diskTiming;
   }
 
   /**

@@ -49,7 +49,7 @@ export interface OutOfRange {
   readonly earliest: number;
   readonly tail: number;
   /** The durable end offset when the read started. */
-  readonly before: { readonly strictEnd: number };
+  readonly before: { readonly durableEnd: number };
 }
 
 /** The final offset range of a partition, reported after all faults are healed and all records are read. */

@@ -31,13 +31,13 @@ export function checkState(world: World): void {
       if (highWatermark < partition.durableEnd && !partition.isCorrupt) {
         world.violate(
           "I18",
-          `${partition.name}: the high watermark is ${highWatermark}, but offsets below ${partition.durableEnd} were durable`,
+          `${partition.name}: high watermark ${highWatermark} is below the durable end ${partition.durableEnd}`,
         );
       }
       if (start > partition.logStart && start > partition.trimRequestedMax && !partition.topic.hasRetention) {
         world.violate(
           "I26",
-          `${partition.name}: the log starts at ${start}, but the highest requested trim is ${partition.trimRequestedMax}`,
+          `${partition.name}: the log starts at ${start}, but trims only reached ${partition.trimRequestedMax}`,
         );
       }
       if (partition.topic.hasRetention && start > Math.max(partition.trimRequestedMax, partition.logStart)) {

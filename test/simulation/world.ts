@@ -75,9 +75,9 @@ export class World extends SimulatedRun {
   }
 
   /** Runs `assertion`, and fails the run if it throws. */
-  check(look: (world: World) => void): void {
+  check(assertion: (world: World) => void): void {
     try {
-      look(this);
+      assertion(this);
     } catch (thrown) {
       this.fail(thrown);
     }

@@ -63,13 +63,13 @@ function networkPartition(
   name: string,
   { canReceive, canSend }: { readonly canReceive: boolean; readonly canSend: boolean },
 ): NodeFault {
-  const inject = ({ cluster, links: ways, nodeIndex }: Injection): void => {
+  const inject = ({ cluster, links, nodeIndex }: Injection): void => {
     for (const other of cluster.nodes.keys()) {
-      if (!canSend && other !== nodeIndex) ways.cut(nodeIndex, other);
-      if (!canReceive && other !== nodeIndex) ways.cut(other, nodeIndex);
+      if (!canSend && other !== nodeIndex) links.cut(nodeIndex, other);
+      if (!canReceive && other !== nodeIndex) links.cut(other, nodeIndex);
     }
   };
-  return leaderFault(name, inject, ({ links: ways }) => ways.heal());
+  return leaderFault(name, inject, ({ links }) => links.heal());
 }
 
 export const NETWORK_PARTITIONS = [

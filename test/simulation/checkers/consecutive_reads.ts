@@ -7,9 +7,9 @@ import { Violation } from "../observation.ts";
 
 export const consecutiveReads: Checker = (observation) => {
   if (observation.kind !== "read") return;
-  const { partition, requested: asked, records, next, highWatermark, before } = observation;
+  const { partition, requested, records, next, highWatermark, before } = observation;
   const { isCompacted } = partition.topic;
-  let expected = asked ?? records[0]?.offset ?? next;
+  let expected = requested ?? records[0]?.offset ?? next;
   for (const record of records) {
     // Compaction leaves gaps, but never renumbers or reorders records.
     if (isCompacted ? record.offset < expected : record.offset !== expected) {

@@ -28,17 +28,17 @@ export const watermarks: Checker = (observation) => {
       return;
     }
     case "out-of-range": {
-      const { requested: asked, earliest, tail, before } = observation;
-      if (asked >= earliest && asked <= tail) {
+      const { requested, earliest, tail, before } = observation;
+      if (requested >= earliest && requested <= tail) {
         throw new Violation(
           "I25",
-          `${partition.name}: offset ${asked} was rejected as out of range, but the log spans ${earliest} to ${tail}`,
+          `${partition.name}: offset ${requested} was rejected as out of range, but the log spans ${earliest} to ${tail}`,
         );
       }
-      if (asked > tail && asked <= before.strictEnd) {
+      if (requested > tail && requested <= before.durableEnd) {
         throw new Violation(
           "I18",
-          `${partition.name} ends at ${tail}, but offsets below ${before.strictEnd} were durable`,
+          `${partition.name} ends at ${tail}, but offsets below ${before.durableEnd} were durable`,
         );
       }
       moveLogStart(partition, earliest, 0, tail);
@@ -68,7 +68,7 @@ function moveLogStart(partition: PartitionModel, logStart: number, before: numbe
   if (logStart > partition.trimRequestedMax && !partition.topic.hasRetention) {
     throw new Violation(
       "I26",
-      `${partition.name}: the log starts at ${logStart}, but the highest requested trim is ${partition.trimRequestedMax}`,
+      `${partition.name}: the log starts at ${logStart}, but trims only reached ${partition.trimRequestedMax}`,
     );
   }
   partition.logStart = Math.max(partition.logStart, logStart);

@@ -9,7 +9,7 @@ const REQUEST_TIMEOUT_MS = 5_000;
 
 /** The client received no response, so the outcome of the request is unknown. */
 export class NoResponse extends Error {
-  override readonly name = "NoAnswer";
+  override readonly name = "NoResponse";
 }
 
 export class ClusterClient {

@@ -61,8 +61,8 @@ export class TopicAdmin {
     const topicId = await this.#create(name, partitions);
     const topic = new TopicHistory(name, topicId, partitions);
     const before = this.#former.filter((each) => each.name === name).flatMap((each) => each.partitions);
-    for (const { partition, inFlight: underWay } of before) {
-      underWay.forEach((value) => topic.partitions[partition]?.sent.add(value));
+    for (const { partition, inFlight } of before) {
+      inFlight.forEach((value) => topic.partitions[partition]?.sent.add(value));
     }
     world.topics.push(topic);
     world.probes.sometimes("a topic was recreated", before.length > 0);

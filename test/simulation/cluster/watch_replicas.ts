@@ -17,20 +17,20 @@ export const watchedNodes = new WeakMap<
 
 const { join } = ClusterMember.prototype;
 ClusterMember.prototype.join = function (place, log, began) {
-  const rule = join.call(this, place, log, began);
+  const policy = join.call(this, place, log, began);
   const watched = watchedNodes.get(this.peers);
-  if (rule === null || watched === undefined) return rule;
+  if (policy === null || watched === undefined) return policy;
   const { world, logs } = watched;
   const [{ node }, { replicaLifecycle }] = [this, world];
   const group = partitionName(place.topicId, place.partition);
   logs.set(group, log);
-  const first = { voters: rule.members!.voters, endOffset: 0 };
+  const first = { voters: policy.members!.voters, endOffset: 0 };
   const getState = () => {
     const { endOffset, committedOffset, durableOffset, epochs } = log;
     const set = epochs.voterSets.findLast((each) => each.endOffset <= committedOffset) ?? first;
     const voters = { nodes: set.voters.map((voter) => voter.node), endOffset: set.endOffset };
     // A rebuilt replica keeps its id, but its vote does not count while it is suspect.
-    const isVoter = rule.isVoter! && rule.isSuspect !== true;
+    const isVoter = policy.isVoter! && policy.isSuspect !== true;
     return { node, isVoter, endOffset, keptOffset: Math.min(committedOffset, durableOffset), voters };
   };
   void world.guard(async () => {
@@ -47,5 +47,5 @@ ClusterMember.prototype.join = function (place, log, began) {
       return LocalReplica.prototype.close.call(replica, reason);
     };
   });
-  return rule;
+  return policy;
 };

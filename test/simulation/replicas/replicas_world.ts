@@ -172,12 +172,12 @@ export class ReplicasWorld extends HostsRun {
   describe(): string {
     return this.hosts.map(({ name, running }) => {
       if (running === null) return `\n${name} is down`;
-      const { name: id, epoch, commitPolicy: rule, voters, log } = running.watched;
-      return `\n${id}: epoch ${epoch}, leader ${rule?.leader}, voters ${
+      const { name: id, epoch, commitPolicy, voters, log } = running.watched;
+      return `\n${id}: epoch ${epoch}, leader ${commitPolicy?.leader}, voters ${
         voters.map(nameOf)
       }, offsets ${log.startOffset} ` +
         `to ${log.endOffset}, committed ${log.committedOffset}, durable ${log.durableOffset} ` +
-        `${rule?.isSuspect ? "suspect " : ""}${log.failure ?? ""}`;
+        `${commitPolicy?.isSuspect ? "suspect " : ""}${log.failure ?? ""}`;
     }).join("");
   }
 }

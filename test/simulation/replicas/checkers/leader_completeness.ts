@@ -7,8 +7,8 @@ import type { ReplicaChecker } from "../replica_checker.ts";
 export function leaderCompleteness(ledger: Ledger): ReplicaChecker {
   const seen = new Set<Epoch>();
   return {
-    stepped({ isElectedLeader: leads, epoch, name, log }) {
-      if (!leads || seen.has(epoch)) return;
+    stepped({ isElectedLeader, epoch, name, log }) {
+      if (!isElectedLeader || seen.has(epoch)) return;
       seen.add(epoch);
       for (const [earlier, offset] of ledger.committedIn) {
         if (earlier >= epoch || ledger.before(log, offset) === ledger.committed[offset - 1]) continue;

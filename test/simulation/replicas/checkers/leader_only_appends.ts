@@ -8,11 +8,11 @@ import type { ReplicaChecker } from "../replica_checker.ts";
  */
 export function leaderOnlyAppends(ledger: Ledger): ReplicaChecker {
   return {
-    truncates({ isElectedLeader: leads, name }, offset) {
-      if (leads) throw new Violation("I2", `leader ${name} truncates its log at ${offset}`);
+    truncates({ isElectedLeader, name }, offset) {
+      if (isElectedLeader) throw new Violation("I2", `leader ${name} truncates its log at ${offset}`);
     },
-    proposes({ commitPolicy: rule, name }, { epoch, baseOffset }) {
-      if (rule === null || ledger.at(epoch, baseOffset) === undefined) return;
+    proposes({ commitPolicy, name }, { epoch, baseOffset }) {
+      if (commitPolicy === null || ledger.at(epoch, baseOffset) === undefined) return;
       throw new Violation("I2", `${name} appends at ${baseOffset} for the second time in epoch ${epoch}`);
     },
   };

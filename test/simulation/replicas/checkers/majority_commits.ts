@@ -9,10 +9,10 @@ import type { ReplicaChecker } from "../replica_checker.ts";
  */
 export function majorityCommits(ledger: Ledger): ReplicaChecker {
   return {
-    commits({ name, log, epoch, voters, isElectedLeader: leads, commitPolicy: rule }, offset) {
+    commits({ name, log, epoch, voters, isElectedLeader, commitPolicy }, offset) {
       if (offset <= ledger.committed.length) return;
       const entry = ledger.before(log, offset);
-      if ((rule !== null && !leads) || entry?.epoch !== epoch) {
+      if ((commitPolicy !== null && !isElectedLeader) || entry?.epoch !== epoch) {
         throw new Violation("I9", `${name} commits up to ${offset}, which it did not append in epoch ${epoch}`);
       }
       const copies = voters.filter((voter) => ledger.wasDurableOn(voter, entry)).length;

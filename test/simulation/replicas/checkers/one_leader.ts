@@ -5,8 +5,8 @@ import type { ReplicaChecker } from "../replica_checker.ts";
 export function oneLeader(): ReplicaChecker {
   const leaders: string[] = [];
   return {
-    stepped({ isElectedLeader: leads, epoch, name }) {
-      if (!leads || (leaders[epoch] ??= name) === name) return;
+    stepped({ isElectedLeader, epoch, name }) {
+      if (!isElectedLeader || (leaders[epoch] ??= name) === name) return;
       throw new Violation("I1", `${leaders[epoch]} and ${name} both lead epoch ${epoch}`);
     },
   };
