@@ -16,7 +16,7 @@ function failWhile(disk: FaultyDisk, matches: (operation: string, path: string) 
   return () => disk.before = before;
 }
 
-test("createTopic fails with storage_error if a partition cannot be opened, and succeeds after the disk recovers", async () => {
+test("createTopic fails if a partition cannot be opened, and succeeds after the disk recovers", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   const heal = failWhile(disk, (operation, path) => operation === "open" && path.endsWith("leader-epoch-checkpoint"));
@@ -27,7 +27,7 @@ test("createTopic fails with storage_error if a partition cannot be opened, and 
   equal(await produce(broker, "orders", "first"), 0);
 });
 
-test("deleteTopic takes effect even if the files cannot be removed, and the topic is empty when recreated after a restart", async () => {
+test("deleteTopic takes effect even if the files cannot be removed, also after a restart", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({}, disk);

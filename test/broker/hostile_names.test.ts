@@ -53,7 +53,7 @@ test("names such as __proto__ and constructor behave like any other name", async
     const sent = body === undefined ? {} : { body, headers: { "content-type": "application/json" } };
     const request = new Request(`http://localhost${path}`, { method, ...sent });
     const response = await app.handle(request, requestContext(request));
-    return { status: response.status, answer: await response.json() };
+    return { status: response.status, json: await response.json() };
   };
   for (const name of SPECIAL_NAMES) {
     equal((await call("GET", `/v1/topics/${name}`)).status, 404, name);
@@ -61,13 +61,13 @@ test("names such as __proto__ and constructor behave like any other name", async
     const body =
       `{"records":[{"key":"${name}","value":{"${name}":{"polluted":true}},"headers":[["${name}","${name}"]]}]}`;
     equal((await call("POST", `/v1/topics/${name}/records`, body)).status, 200, name);
-    const { answer: json } = await call("GET", `/v1/topics/${name}/records`);
+    const { json } = await call("GET", `/v1/topics/${name}/records`);
     const [record] = json.records;
     deepEqual([record.key, record.value, record.headers], [name, `{"${name}":{"polluted":true}}`, headers]);
     equal((await call("GET", `/v1/groups/${name}`)).status, 404, name);
     const offsets = `{"offsets":[{"topic":"${name}","partition":0,"offset":1}]}`;
     equal((await call("PUT", `/v1/groups/${name}/offsets`, offsets)).status, 200, name);
-    equal((await call("GET", `/v1/groups/${name}/offsets`)).answer.offsets[0].offset, 1, name);
+    equal((await call("GET", `/v1/groups/${name}/offsets`)).json.offsets[0].offset, 1, name);
     await rejects(broker.alterTopic(name, { config: Object.fromEntries([[name, "1"]]) }), { code: "invalid_config" });
     equal(broker.securityStore.userOf(name), undefined);
     await broker.security.alterQuotas([{ user: name, clientId: name, limits: { producer_byte_rate: 1 } }]);
