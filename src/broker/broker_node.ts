@@ -127,18 +127,25 @@ export class BrokerNode {
     const onError = (error: SentinelError): void => this.#onBackgroundError(error);
     const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
     const shared = { topics, clock, compression, counters };
-    const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
+    const producing = new ProduceService({
+      ...shared,
+      buffers,
+      autoCreate,
+      inMemory,
+      partitioner,
+      stageLatencies: stepTimes,
+    });
     // Expiry and retention use the cluster's clock, so that they do not depend on which node is the leader.
     const clusterClock = member?.clusterClock ?? clock;
-    const coordinators = { ...shared, clock: clusterClock, leaders: () => this.partitionClient, onError };
+    const coordinators = { ...shared, clock: clusterClock, partitionClient: () => this.partitionClient, onError };
     this.produceService = producing;
     this.idempotency = new IdempotencyCoordinator({ ...coordinators, producing, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, access: security });
-    this.keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
+    this.keyIndexes = new KeyIndexes(platform, { topics, lsm: tree, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
-      tree,
+      lsm: tree,
       counters,
       settings,
       onError,
@@ -167,7 +174,7 @@ export class BrokerNode {
 
   /** Joins the cluster, if there is one, and starts the coordinators and the background tasks. */
   async start(): Promise<void> {
-    this.topics.onChange.add(() => this.fetchService.notePartitions());
+    this.topics.onChange.add(() => this.fetchService.onPartitionsAdded());
     if (this.member !== null) this.#joinCluster(this.member);
     await this.idempotency.open();
     await this.keyIndexes.resume();
@@ -278,7 +285,7 @@ export class BrokerNode {
   #joinCluster(member: ClusterMember): void {
     this.metadata.onController = () => this.#onControllerChange();
     this.topics.calls = this.controllerClient;
-    this.topics.local.askLeader = (leader, topicId, partition) =>
+    this.topics.local.checkReleased = (leader, topicId, partition) =>
       this.router.call(leader, CLUSTER_RPCS.isReplicaRemoved, [topicId, partition, this.id], LIMITS.metadataLagMsMax)
         .result;
     member.begin({
@@ -294,7 +301,7 @@ export class BrokerNode {
   /** If this node is the controller, updates the voters of the metadata log and creates the internal topics. */
   #onControllerChange(): void {
     if (this.metadata.controller !== this.id) return;
-    this.nodeRegistry?.keepVoters().catch(() => {});
+    this.nodeRegistry?.reconcileVoters().catch(() => {});
     const { offsetsTopicPartitions: partitions } = this.settings;
     const created = [
       this.topics.getOrCreate(OFFSETS_TOPIC, { partitions, config: OFFSETS_TOPIC_CONFIG }),

@@ -1,9 +1,12 @@
-/** The catalog: each node looks whose bucket it is, and the controller keeps topics and groups' offsets there. */
+/**
+ * Maintains the catalog. Every node verifies who owns the bucket, and the controller saves topics and committed
+ * offsets.
+ */
 import { inParallel } from "../base/async.ts";
 import { type ErrorCode, isPlatformError, SentinelError } from "../base/errors.ts";
 import type { Offset } from "../base/ids.ts";
 import { isInternalTopic } from "../metadata/internal_topics.ts";
-import { bucketObstacle, isInBucket, REMOTE_STORAGE } from "../metadata/topic_config.ts";
+import { isTiered, REMOTE_STORAGE, tieredStorageConflict } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import {
@@ -21,11 +24,11 @@ import {
 import type { TieredStorage } from "./tiered_storage.ts";
 
 export class CatalogSync {
-  /** A restore was seen to be under way, or was asked for, and is not seen to be over. */
+  /** A restore was requested or is in progress, and this node has not yet seen it complete. */
   isRestoring: boolean;
   readonly #tier: TieredStorage;
-  /** Ids of the topics of which the log has said that they stay outside. */
-  #told = new Set<string>();
+  /** The ids of the topics that have already been logged as excluded from tiered storage. */
+  #loggedExclusions = new Set<string>();
   #saved = { metadataOffset: -1, groupsMs: -Infinity };
 
   constructor(tier: TieredStorage) {
@@ -38,43 +41,45 @@ export class CatalogSync {
   }
 
   /**
-   * Makes the bucket this cluster's. False: another node is at it, ask again. Fails with `invalid_config` when it is the
-   * wrong bucket.
+   * Claims the bucket for this cluster. Returns false if the claim or a restore is not complete yet, and the caller
+   * must retry. Fails with `invalid_config` if this is the wrong bucket.
    */
   async claim(): Promise<boolean> {
     const tier = this.#tier;
     const { clusterId, settings, bucket } = tier;
-    const refusal = (detail: string) => new SentinelError("invalid_config", `${bucket.name} ${detail}`);
-    const document = this.#document();
-    // Before the catalog is read: afterwards another node may have claimed the bucket and made topics.
+    const bucketError = (detail: string) => new SentinelError("invalid_config", `${bucket.name} ${detail}`);
+    const object = this.#catalogObject();
+    // Read the topics before the catalog. In between, another node may claim the bucket and create topics.
     const { entries } = this;
-    let catalog = await document.load();
+    let catalog = await object.load();
     if (catalog === null) {
-      if (settings.restore) throw refusal(`has no ${CATALOG_KEY}: there is nothing to restore`);
-      const needy = entries.find(isInBucket);
-      if (needy !== undefined && !settings.bucketReinitialize) {
-        throw refusal(
-          `is empty, and ${needy.name} has its past in a bucket. If that one is lost, add --bucket-reinitialize`,
+      if (settings.restore) throw bucketError(`has no ${CATALOG_KEY}: there is nothing to restore`);
+      const tiered = entries.find(isTiered);
+      if (tiered !== undefined && !settings.bucketReinitialize) {
+        throw bucketError(
+          `is empty, but topic ${tiered.name} uses tiered storage. If its bucket is lost, add --bucket-reinitialize`,
         );
       }
-      return await document.swap({ clusterId, isRestoring: false, metadataOffset: 0, topics: [], groups: [] });
+      return await object.swap({ clusterId, isRestoring: false, metadataOffset: 0, topics: [], groups: [] });
     }
     if (catalog.clusterId !== clusterId) {
-      const owner = `belongs to the cluster ${catalog.clusterId}, and this is ${clusterId}`;
-      if (!settings.restore) throw refusal(`${owner}. Use another prefix, or sentinel restore if that cluster is lost`);
-      if (entries.length > 0) throw refusal(`${owner}, which has topics. Restore into an empty data directory`);
+      const owner = `belongs to cluster ${catalog.clusterId}, but this is cluster ${clusterId}`;
+      if (!settings.restore) {
+        throw bucketError(`${owner}. Use another prefix, or sentinel restore if that cluster is lost`);
+      }
+      if (entries.length > 0) throw bucketError(`${owner}, which has topics. Restore into an empty data directory`);
       catalog = { ...catalog, clusterId, isRestoring: true, metadataOffset: 0 };
-      if (!tier.isController || !await document.swap(catalog)) return false;
+      if (!tier.isController || !await object.swap(catalog)) return false;
     }
     this.isRestoring = catalog.isRestoring;
     if (catalog.isRestoring && tier.isController) {
       await restoreCatalog(tier, catalog);
-      await document.swap({ ...catalog, isRestoring: false, metadataOffset: tier.broker.metadataOffset });
+      await object.swap({ ...catalog, isRestoring: false, metadataOffset: tier.broker.metadataOffset });
     }
     return !catalog.isRestoring;
   }
 
-  /** Topics are saved when they have changed, offsets once in each interval. */
+  /** Topics are saved whenever the metadata changes, and committed offsets once per upload interval. */
   get isDue(): boolean {
     return this.#tier.broker.metadataOffset !== this.#saved.metadataOffset || this.#areGroupsDue;
   }
@@ -84,13 +89,13 @@ export class CatalogSync {
     return clock.monotonicMs() - this.#saved.groupsMs >= settings.bucketUploadInterval * 1_000;
   }
 
-  /** On the controller. */
+  /** Runs only on the controller. */
   async save(): Promise<void> {
     const { broker, clock } = this.#tier;
-    const document = this.#document();
-    const before = await this.#loadOwn(document);
-    await this.#bringTopicsIn();
-    const [nowMs, begunMs, areGroupsDue] = [clock.nowMs(), clock.monotonicMs(), this.#areGroupsDue];
+    const object = this.#catalogObject();
+    const before = await this.#loadOwn(object);
+    await this.#enableTiering();
+    const [nowMs, startedMs, areGroupsDue] = [clock.nowMs(), clock.monotonicMs(), this.#areGroupsDue];
     const { groups, error } = areGroupsDue ? await this.#groups(before.groups) : { groups: before.groups, error: null };
     const { metadataOffset } = broker;
     const topics = this.entries.map(({ name, topicId, partitions, assignment, config, engine, growsTo }) => {
@@ -99,48 +104,48 @@ export class CatalogSync {
       return { name, topicId, partitions, replicas, config: { ...restored, "storage.engine": engine } };
     });
     const after = { ...before, metadataOffset, topics, groups };
-    if (JSON.stringify(after) !== JSON.stringify(before)) await document.store(after);
-    // After a start or an election that takes a moment: the next look asks again.
+    if (JSON.stringify(after) !== JSON.stringify(before)) await object.store(after);
+    // Coordinators load briefly after a startup or an election. The next check retries.
     if (error === "coordinator_loading") return;
-    if (error !== null) throw new SentinelError(error, `Not all groups can be asked: ${error}`);
-    this.#saved = { metadataOffset, groupsMs: areGroupsDue ? begunMs : this.#saved.groupsMs };
+    if (error !== null) throw new SentinelError(error, `Cannot fetch the offsets of all groups: ${error}`);
+    this.#saved = { metadataOffset, groupsMs: areGroupsDue ? startedMs : this.#saved.groupsMs };
     if (areGroupsDue) broker.counters.bucketSavedMs = nowMs;
   }
 
-  /** The ids of the topics that need their objects: here, or after a restore. */
+  /** The ids of the topics whose objects are still needed, by this cluster or by a restore from the catalog. */
   async liveTopics(): Promise<ReadonlySet<string>> {
-    const { topics } = await this.#loadOwn(this.#document());
-    return new Set([...topics, ...this.entries].filter(isInBucket).map(({ topicId }) => topicId));
+    const { topics } = await this.#loadOwn(this.#catalogObject());
+    return new Set([...topics, ...this.entries].filter(isTiered).map(({ topicId }) => topicId));
   }
 
-  #document(): VersionedObject<Catalog> {
+  #catalogObject(): VersionedObject<Catalog> {
     return new VersionedObject(this.#tier, CATALOG_KEY, CATALOG);
   }
 
-  async #loadOwn(document: VersionedObject<Catalog>): Promise<Catalog> {
+  async #loadOwn(object: VersionedObject<Catalog>): Promise<Catalog> {
     const { clusterId, broker } = this.#tier;
-    const catalog = await document.load();
-    const refusal = (detail: string) => new SentinelError("storage_error", `${document.name} ${detail}`);
-    if (catalog === null) throw refusal("is gone");
-    if (catalog.clusterId !== clusterId) throw refusal(`was taken over by the cluster ${catalog.clusterId}`);
-    if (catalog.metadataOffset > broker.metadataOffset) throw refusal("is newer than this node's metadata");
+    const catalog = await object.load();
+    const bucketError = (detail: string) => new SentinelError("storage_error", `${object.name} ${detail}`);
+    if (catalog === null) throw bucketError("is missing");
+    if (catalog.clusterId !== clusterId) throw bucketError(`was taken over by cluster ${catalog.clusterId}`);
+    if (catalog.metadataOffset > broker.metadataOffset) throw bucketError("is newer than this node's metadata");
     return catalog;
   }
 
-  /** For those that are older than the bucket: any change of a topic sets `remote.storage.enable`. */
-  async #bringTopicsIn(): Promise<void> {
+  /** Enables tiering for topics created before it was configured. Any topic alteration sets `remote.storage.enable`. */
+  async #enableTiering(): Promise<void> {
     const undecided = this.entries.filter(({ config }) => config[REMOTE_STORAGE] === undefined);
     for (const entry of undecided) {
-      const obstacle = bucketObstacle(entry);
+      const obstacle = tieredStorageConflict(entry);
       if (obstacle === null) await this.#tier.topics.controller.alter(entry.name, {});
-      else if (!this.#told.has(entry.topicId)) {
-        this.#tier.log("warn", `The records of ${entry.name} are not in the bucket: it has ${obstacle}`);
+      else if (!this.#loggedExclusions.has(entry.topicId)) {
+        this.#tier.log("warn", `Topic ${entry.name} is excluded from tiered storage: it has ${obstacle}`);
       }
     }
-    this.#told = new Set(undecided.map(({ topicId }) => topicId));
+    this.#loggedExclusions = new Set(undecided.map(({ topicId }) => topicId));
   }
 
-  /** A group whose coordinator does not answer stays as it was. */
+  /** Collects committed offsets. A group whose coordinator is unavailable keeps its previously saved offsets. */
   async #groups(before: Catalog["groups"]): Promise<{ groups: Catalog["groups"]; error: ErrorCode | null }> {
     const { broker: { routed: { groups } }, topics } = this.#tier;
     const all = new Map(before.map(({ groupId, offsets }) => [groupId, offsets]));
@@ -164,20 +169,21 @@ export class CatalogSync {
 }
 
 /**
- * Makes the topics and groups of a catalog in the cluster that has taken it over. No record is copied: each log begins on
- * the disk where its manifest ends. Every step can be done again, so a restore that was killed goes on at the next start.
+ * Restore creates the catalog's topics and groups in the cluster that took over the bucket. No records are copied: each
+ * local log starts where its manifest ends. Every step is idempotent, so an interrupted restore resumes at the next
+ * startup.
  */
 
 const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
 
-/** On the controller. */
+/** Runs only on the controller. */
 async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog): Promise<void> {
   for (const [at, topic] of topics.entries()) {
     if (tier.topics.nameOf(topic.topicId) !== null) continue;
     await restoreTopic(tier, topic);
     const restored = `Restored topic ${topic.name} (${at + 1} of ${topics.length})`;
-    if (isInBucket(topic)) tier.log("info", restored);
-    else tier.log("warn", `${restored} without records: they were not in the bucket`);
+    if (isTiered(topic)) tier.log("info", restored);
+    else tier.log("warn", `${restored} without records: it did not use tiered storage`);
   }
   await inParallel(groups.length, (at) => restoreGroup(tier, groups[at]!));
   tier.log("info", `Restored ${topics.length} topics and ${groups.length} groups from ${tier.bucket.name}`);
@@ -186,12 +192,12 @@ async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog):
 async function restoreTopic(tier: TieredStorage, topic: Catalog["topics"][number]): Promise<void> {
   const { name, topicId, partitions, config } = topic;
   const firstOffsets: Offset[] = [];
-  await inParallel(isInBucket(topic) ? partitions : 0, async (partition) => {
-    firstOffsets[partition] = await takeOver(tier, folderOf(topicId, partition));
+  await inParallel(isTiered(topic) ? partitions : 0, async (partition) => {
+    firstOffsets[partition] = await adoptManifest(tier, folderOf(topicId, partition));
   });
   const { nodes, down } = tier.broker.describeCluster();
   const others = [...nodes, ...down].filter(({ id }) => id !== tier.settings.nodeId);
-  // With too few nodes: as a topic that says no number, and gets more replicas when more nodes come.
+  // With too few nodes, use the default replication factor, which grows as nodes join.
   const replicas = topic.replicas !== null && topic.replicas <= others.length + 1 ? topic.replicas : -1;
   try {
     await tier.topics.controller.restore(name, { partitions, config, replicas }, { topicId, firstOffsets });
@@ -202,17 +208,17 @@ async function restoreTopic(tier: TieredStorage, topic: Catalog["topics"][number
   }
 }
 
-/** From now on the old cluster can add nothing. Epochs begin anew. Returns where the past ends. */
-async function takeOver(tier: TieredStorage, folder: string): Promise<Offset> {
+/** Adopts a manifest, which fences the old cluster, and resets its leader epochs. Returns the remote log end offset. */
+async function adoptManifest(tier: TieredStorage, folder: string): Promise<Offset> {
   const { clusterId } = tier;
-  const document = new VersionedObject(tier, folder + MANIFEST_NAME, MANIFEST);
-  const manifest = await document.load() ?? emptyManifest("", 0);
+  const object = new VersionedObject(tier, folder + MANIFEST_NAME, MANIFEST);
+  const manifest = await object.load() ?? emptyManifest("", 0);
   if (manifest.clusterId === clusterId) return endOf(manifest);
   const end = await visibleEndOf(tier, folder, manifest);
   const segments = manifest.segments
     .filter((_, at, all) => (all[at - 1]?.endOffset ?? manifest.startOffset) < end)
     .map((segment) => ({ ...segment, endOffset: Math.min(segment.endOffset, end) }));
-  await document.store({ ...manifest, segments, clusterId, epoch: 0, epochs: [{ epoch: 0, startOffset: 0 }] });
+  await object.store({ ...manifest, segments, clusterId, epoch: 0, epochs: [{ epoch: 0, startOffset: 0 }] });
   return end;
 }
 
@@ -234,9 +240,12 @@ async function visibleEndOf(tier: TieredStorage, folder: string, manifest: Manif
   return end;
 }
 
-/** A group may have read more than was uploaded. Those offsets will be given to new records, which it must not skip. */
+/**
+ * Clamps committed offsets to the restored log end. The group may have consumed records that were never uploaded, and
+ * must not skip the new records that reuse those offsets.
+ */
 async function restoreGroup({ broker, topics }: TieredStorage, { groupId, offsets }: Catalog["groups"][number]) {
-  const positions = offsets.flatMap(({ topicId, partition, offset, metadata }) => {
+  const commits = offsets.flatMap(({ topicId, partition, offset, metadata }) => {
     const entry = topics.get(topics.nameOf(topicId) ?? "")?.entry;
     if (entry === undefined || partition >= entry.partitions) return [];
     const end = entry.firstOffsets?.[partition] ?? 0;
@@ -244,9 +253,9 @@ async function restoreGroup({ broker, topics }: TieredStorage, { groupId, offset
   });
   const { groups } = broker.routed;
   await groups.whenLoaded(groupId);
-  const known = await groups.fetchOffsets(groupId, positions);
-  const missing = positions.filter((_, at) => known.offsets[at]?.committed === null);
+  const known = await groups.fetchOffsets(groupId, commits);
+  const missing = commits.filter((_, at) => known.offsets[at]?.committed === null);
   const outcomes = missing.length === 0 ? [] : await groups.commitOffsets(groupId, NO_MEMBER, missing);
   const error = known.error ?? outcomes.find(({ error }) => error !== null)?.error;
-  if (error) throw new SentinelError(error, `The offsets of the group ${groupId} are not stored: ${error}`);
+  if (error) throw new SentinelError(error, `Cannot restore the offsets of group ${groupId}: ${error}`);
 }

@@ -1,13 +1,13 @@
 /**
- * What lies in a bucket, below its prefix:
+ * The layout of a bucket, relative to its prefix:
  *
- *   cluster.json                                       the catalog: whose bucket it is, topics, groups' offsets
- *   topics/<id>/<partition>/manifest.json              which segments are the partition's past
- *   topics/<id>/<partition>/<base>-<epoch>-<nonce>.log a segment as it was on the disk, with .index and .timeindex
- *   probes/<nonce>                                     for a moment, when a broker starts
+ *   cluster.json                                       the catalog: owning cluster, topics and committed offsets
+ *   topics/<id>/<partition>/manifest.json              the segments of the partition's remote log
+ *   topics/<id>/<partition>/<base>-<epoch>-<nonce>.log a copy of a local segment, with its .index and .timeindex
+ *   probes/<nonce>                                     a temporary object, written at broker startup
  *
- * A segment's name is never used for other bytes. The two documents change only by compare-and-swap. Each version has a
- * nonce: an ETag is the content's MD5, and equal contents would let a stale swap pass.
+ * Segment objects are immutable. The catalog and the manifests change only by compare-and-swap. Each version includes a
+ * nonce, because an ETag is the MD5 of the content, and identical content would let a stale write succeed.
  */
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
@@ -19,21 +19,21 @@ import type { Random } from "../platform/random.ts";
 const FORMAT = 1;
 const count = z.int().min(0);
 
-// Lazy: a broker without a bucket should not build them at its start.
+// Lazy, so that a broker without tiered storage does not build these schemas at startup.
 const SEGMENT = z.lazy(() =>
   z.object({
     name: z.string().regex(/^[\w-]+$/),
     baseOffset: count,
     endOffset: count,
     sizeBytes: count,
-    /** −1: its batches say none. */
+    /** −1 if the batches have no timestamps. */
     maxTimestamp: z.number(),
     uploadedMs: z.number(),
     /** CRC-32C of `.index` and of `.timeindex`. */
     indexCrcs: z.tuple([count, count]),
-    /** The checksum that its last batch has: by it a leader knows its own log. */
+    /** The CRC of the last batch. A leader uses it to verify that the manifest matches its own log. */
     lastBatchCrc: count,
-    /** The topic was a compacted one before. */
+    /** The topic used to be compacted. */
     hasGaps: z.literal(true).optional(),
     /** Set if the segment ends with Raft control batches: the offset of the first of them. */
     visibleEndOffset: count.optional(),
@@ -42,32 +42,32 @@ const SEGMENT = z.lazy(() =>
 
 export const MANIFEST = z.lazy(() =>
   z.object({
-    /** Who may change it: a leader of this cluster, in this epoch or a later one. */
+    /** Only a leader of this cluster, in this epoch or a later one, may update the manifest. */
     clusterId: z.string(),
     epoch: count,
     startOffset: count,
-    /** Replicas begin their segments at different offsets, so two may overlap. Then the earlier one counts. */
+    /** Replicas roll segments at different offsets, so segments can overlap. The earlier segment takes precedence. */
     segments: z.array(SEGMENT),
     epochs: z.array(z.object({ epoch: count, startOffset: count })),
   }).refine(({ startOffset, segments }) =>
     segments.every(({ baseOffset, endOffset }, at) => {
-      const due = segments[at - 1]?.endOffset ?? startOffset;
-      return baseOffset <= due && due < endOffset;
-    }), "its segments do not follow each other")
+      const expected = segments[at - 1]?.endOffset ?? startOffset;
+      return baseOffset <= expected && expected < endOffset;
+    }), "its segments are not contiguous")
 );
 
 export const CATALOG = z.lazy(() =>
   z.object({
     clusterId: z.string(),
-    /** This cluster has taken the bucket over, and does not have all of it yet. */
+    /** This cluster has taken over the bucket, but the restore is not complete. */
     isRestoring: z.boolean(),
-    /** The topics are those of the metadata below this offset. */
+    /** `topics` reflects the metadata log up to this offset (exclusive). */
     metadataOffset: count,
     topics: z.array(z.object({
       name: z.string(),
       topicId: z.string().refine((id) => parseUuid(id) !== null),
       partitions: count,
-      /** Null: the broker stood alone. */
+      /** Null for a standalone broker. */
       replicas: count.nullable(),
       config: z.record(z.string(), z.string()),
     })),
@@ -101,7 +101,7 @@ export function endOf({ segments, startOffset }: Manifest): Offset {
   return segments.at(-1)?.endOffset ?? startOffset;
 }
 
-/** The manifest without what is below `startOffset`; the same one when there is nothing. */
+/** Advances the manifest's log start offset. Returns the same object if nothing changes. */
 export function trimmedBefore(manifest: Manifest, startOffset: Offset): Manifest {
   if (startOffset <= manifest.startOffset) return manifest;
   const segments = manifest.segments.filter(({ endOffset }) => endOffset > startOffset);
@@ -111,28 +111,28 @@ export function trimmedBefore(manifest: Manifest, startOffset: Offset): Manifest
 
 const bytesOf = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 
-/** JSON: `format`, `nonce`, `content`, and `crc`, the CRC-32C of the content's text. */
+/** Encodes a JSON object with `format`, `nonce`, `content` and `crc`, the CRC-32C of the serialized content. */
 export function encodeDocument(content: unknown, nonce: string): Uint8Array {
   return bytesOf({ format: FORMAT, nonce, crc: crc32c(bytesOf(content)), content });
 }
 
-/** The content, or a text that says what is wrong. */
+/** Returns the content, or an error message. */
 export function decodeDocument<Content extends object>(
   schema: z.ZodType<Content>,
   bytes: Uint8Array,
 ): Content | string {
   try {
     const { format, crc, content } = JSON.parse(new TextDecoder().decode(bytes));
-    if (format !== FORMAT) return `it has format ${format}; this program reads ${FORMAT}`;
-    if (crc !== crc32c(bytesOf(content))) return "its checksum is wrong";
+    if (format !== FORMAT) return `unsupported format version ${format}, expected ${FORMAT}`;
+    if (crc !== crc32c(bytesOf(content))) return "checksum mismatch";
     const parsed = schema.safeParse(content);
     return parsed.success ? parsed.data : parsed.error.issues[0]!.message;
   } catch {
-    return "it is no JSON object";
+    return "not a JSON object";
   }
 }
 
-/** A catalog or a manifest, for one caller at a time. */
+/** A catalog or manifest that is updated by compare-and-swap. Not safe for concurrent use. */
 export class VersionedObject<Content extends object> {
   readonly name: string;
   readonly #bucket: ObjectStore;
@@ -149,7 +149,7 @@ export class VersionedObject<Content extends object> {
     this.#schema = schema;
   }
 
-  /** Null: there is none. Fails with `storage_error` when it is damaged. */
+  /** Returns null if the object does not exist. Fails with `storage_error` if it is corrupt. */
   async load(): Promise<Content | null> {
     const found = await this.#bucket.get(this.#key);
     const content = found === null ? null : decodeDocument(this.#schema, found.bytes);
@@ -160,15 +160,15 @@ export class VersionedObject<Content extends object> {
     return content;
   }
 
-  /** Replaces the version that was loaded or stored last. False: somebody else has. */
+  /** Replaces the version that was last loaded or stored. Returns false if another writer has replaced it. */
   async swap(content: Content): Promise<boolean> {
     const etag = await this.#bucket.swap(this.#key, encodeDocument(content, newNonce(this.#random)), this.#etag);
     this.#etag = etag ?? this.#etag;
     return etag !== null;
   }
 
-  /** The same; fails with `storage_error` in place of false. */
+  /** Like `swap`, but fails with `storage_error` on a conflict. */
   async store(content: Content): Promise<void> {
-    if (!await this.swap(content)) throw new SentinelError("storage_error", `${this.name} was changed meanwhile`);
+    if (!await this.swap(content)) throw new SentinelError("storage_error", `${this.name} was modified concurrently`);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Ranges of objects, through one file of a fixed number of blocks. The block that was used longest ago makes room. The
- * file is never synced, and counts for nothing at the next start. A disk that refuses it only makes reading slower.
+ * An LRU cache of object ranges, stored in one file with a fixed number of blocks. The file is never synced, and its
+ * content is discarded on restart. Disk errors only make reads slower.
  */
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
@@ -17,13 +17,13 @@ export interface RangeCacheOptions {
   readonly onDownloaded: (bytes: number) => void;
 }
 
-/** An object that never changes. */
+/** An immutable object. */
 export interface CachedObject {
   readonly key: string;
   readonly sizeBytes: number;
 }
 
-/** A block on its way, and those who get a part of it when it is there. */
+/** An in-flight block download, with the readers that are waiting for parts of it. */
 interface Download {
   readonly readers: { readonly from: number; readonly into: Uint8Array }[];
   readonly done: Promise<void>;
@@ -31,7 +31,7 @@ interface Download {
 
 export class RangeCache {
   readonly #options: RangeCacheOptions;
-  /** Both by key and number of the block; the first in the order of their last use. */
+  /** Both maps are keyed by object key and block number. `#stored` is in LRU order. */
   readonly #stored = new Map<string, { readonly slot: number }>();
   readonly #loading = new Map<string, Download>();
   readonly #buffers: Uint8Array[] = [];
@@ -47,7 +47,7 @@ export class RangeCache {
     this.#freeSlots = Array.from({ length }, (_, at) => length - 1 - at);
   }
 
-  /** As `DiskFile.readAt`. What comes behind is fetched ahead, also from the object that will be read `next`. */
+  /** Like `DiskFile.readAt`. Prefetches the following blocks, continuing into the `next` object. */
   async readAt(object: CachedObject, position: number, into: Uint8Array, next: CachedObject | null): Promise<number> {
     const { blockBytes } = this.#options;
     const end = Math.min(position + into.length, object.sizeBytes);
@@ -62,8 +62,8 @@ export class RangeCache {
     return Math.max(0, end - position);
   }
 
-  /** What was read of it was damaged: the bucket's may be whole. */
-  forget({ key }: CachedObject): void {
+  /** Evicts an object whose cached data was corrupt. The copy in the object store may be intact. */
+  evict({ key }: CachedObject): void {
     for (const id of this.#stored.keys()) if (id.startsWith(`${key} `)) this.#drop(id);
   }
 
@@ -79,7 +79,7 @@ export class RangeCache {
       this.#stored.delete(id);
       this.#stored.set(id, stored);
       const count = await this.#file!.readAt(stored.slot * this.#options.blockBytes + from, into).catch(() => 0);
-      // Another block may have got its place meanwhile.
+      // The slot may have been reused for another block during the read.
       if (count === into.length && this.#stored.get(id) === stored) return;
     }
     const { readers, done } = this.#load(object, block);
@@ -93,7 +93,7 @@ export class RangeCache {
     for (let ahead = block + 1; ahead <= block + BUCKET_LIMITS.readAheadBlocks; ahead += 1) {
       const [of, at] = ahead < blocks ? [object, ahead] : [next, ahead - blocks];
       if (of === null || at * blockBytes >= of.sizeBytes || this.#loading.size >= BUCKET_LIMITS.downloadsMax) return;
-      // Whoever needs it will try again, and hear why.
+      // Ignore prefetch errors. A reader that needs the block retries and gets the error itself.
       if (!this.#stored.has(`${of.key} ${at}`)) this.#load(of, at).done.catch(() => {});
     }
   }
@@ -106,7 +106,7 @@ export class RangeCache {
     if (this.#loading.size >= BUCKET_LIMITS.readsMax) {
       throw new SentinelError(
         "storage_error",
-        `${this.#loading.size} reads wait for ${bucket.name}, which is the limit`,
+        `Too many pending reads from ${bucket.name}: the limit is ${BUCKET_LIMITS.readsMax}`,
       );
     }
     const readers: Download["readers"] = [];

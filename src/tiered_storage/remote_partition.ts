@@ -1,14 +1,15 @@
 /**
- * The part of one partition's log that lies in the bucket. For Raft the log begins where the disk's does; for readers it
- * begins where the manifest says. The rules:
+ * The remote log of one partition. For Raft, the log starts at the local log start offset; for consumers, it starts at
+ * the manifest's start offset.
  *
- * - **Objects, then the manifest, then the disk.** Only what is committed is uploaded. The disks drop only what a manifest
- *   has, or has deleted. So a crash at any moment leaves at most objects that nobody names.
- * - **A new leader writes its epoch into the manifest first.** The swaps of an old one fail from then on, and it stops
- *   when it sees why. What a leader has read counts for its epoch alone.
- * - **After any failure the manifest is read again**: a swap whose answer was lost may have happened.
- * - **Not known is not empty.** While the manifest cannot be read, the past is an error that clients try again. "Out of
- *   range" would make them skip it.
+ * - **Upload objects, then update the manifest, then delete local segments.** Only committed records are uploaded, and
+ *   replicas delete only what the manifest contains or has trimmed. A crash at any point leaves at most orphaned
+ *   objects.
+ * - **A new leader first writes its epoch to the manifest.** This fences the old leader, whose conditional writes then
+ *   fail. A loaded manifest is valid only for the epoch in which it was read.
+ * - **The manifest is reloaded after any failure**, because a write whose response was lost may have succeeded.
+ * - **An unreadable manifest is not an empty one.** Reads fail with a retriable error, because OFFSET_OUT_OF_RANGE
+ *   would make consumers skip the remote log.
  */
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type Epoch, type Offset, partitionName, type TimestampMs } from "../base/ids.ts";
@@ -35,69 +36,71 @@ import {
 } from "./manifests.ts";
 import { uploadSegment } from "./remote_segments.ts";
 
-/** An upload that no manifest names yet. Another try takes it up, so that failures do not fill the bucket. */
+/**
+ * An upload that is not yet in the manifest. Retries reuse it, so that failures do not fill the bucket with orphans.
+ */
 interface Upload {
   readonly segment: Segment;
   readonly name: string;
-  readonly begunMs: number;
+  readonly startedMs: number;
   done: UploadedSegment | null;
 }
 
 export class RemotePartition implements RemoteLog {
   readonly name: string;
   readonly #tier: TieredStorage;
-  readonly #present: LocalLog;
+  readonly #local: LocalLog;
   readonly #folder: string;
-  readonly #document: VersionedObject<Manifest>;
+  readonly #manifestObject: VersionedObject<Manifest>;
   readonly #mutex = new Mutex();
-  /** The manifest, and the epoch in which this replica has read it. */
-  #known: { readonly manifest: Manifest; readonly epoch: Epoch } | null = null;
+  /** The manifest, and the leader epoch in which this replica loaded it. */
+  #loaded: { readonly manifest: Manifest; readonly epoch: Epoch } | null = null;
   #isStale = false;
   #loading: Promise<void> | null = null;
   #upload: Upload | null = null;
-  /** Since when the active segment, which begins there, has had records. */
-  #filled: { readonly baseOffset: Offset; readonly sinceMs: number } | null = null;
+  /** The active segment's base offset, and when it was first seen to contain records. */
+  #activeSegment: { readonly baseOffset: Offset; readonly sinceMs: number } | null = null;
   #isRetentionDue = true;
-  /** The bucket has records that this log never had. It stays so when the log grows. */
+  /** Set if the remote log has records that the local log never had. Stays set even if the local log grows. */
   #divergence: SentinelError | null = null;
   #isClosed = false;
 
-  constructor(tier: TieredStorage, present: LocalLog) {
-    const { topicId, replica: { topic, partition } } = present;
+  constructor(tier: TieredStorage, local: LocalLog) {
+    const { topicId, replica: { topic, partition } } = local;
     this.name = partitionName(topic, partition);
     this.#tier = tier;
-    this.#present = present;
+    this.#local = local;
     this.#folder = folderOf(topicId, partition);
-    this.#document = new VersionedObject(tier, this.#folder + MANIFEST_NAME, MANIFEST);
+    this.#manifestObject = new VersionedObject(tier, this.#folder + MANIFEST_NAME, MANIFEST);
   }
 
-  get leads(): boolean {
-    return !this.#isClosed && this.#present.replica.isLeader;
+  get isLeader(): boolean {
+    return !this.#isClosed && this.#local.replica.isLeader;
   }
 
   get #manifest(): Manifest | null {
-    return this.leads && this.#known?.epoch === this.#present.replica.epoch ? this.#known.manifest : null;
+    return this.isLeader && this.#loaded?.epoch === this.#local.replica.epoch ? this.#loaded.manifest : null;
   }
 
   get localStartOffset(): Offset {
-    return this.#present.replica.localStartOffset;
+    return this.#local.replica.localStartOffset;
   }
 
   get startOffset(): Offset {
-    return this.leads ? this.#manifest?.startOffset ?? 0 : this.localStartOffset;
+    return this.isLeader ? this.#manifest?.startOffset ?? 0 : this.localStartOffset;
   }
 
   get endOffset(): Offset {
     return this.#manifest === null ? 0 : endOf(this.#manifest);
   }
 
-  /** Bytes of the segments that have something which is not known to be in the bucket. */
+  /** The size of the segments that contain records not known to be uploaded. */
   get pendingBytes(): number {
-    const { endOffset, leads } = this;
-    const { storage: { segments }, replica } = this.#present;
+    const { endOffset, isLeader } = this;
+    const { storage: { segments }, replica } = this.#local;
     if (endOffset >= replica.visibleEndOffset) return 0;
     let bytes = 0;
-    for (let at = segments.length - 1; leads && at >= 0 && segments[at]!.endOffset > endOffset; at -= 1) {
+    for (let at = segments.length - 1; isLeader && at >= 0 && segments[at]!.endOffset > endOffset; at -= 1) {
       bytes += segments[at]!.sizeBytes;
     }
     return bytes;
@@ -105,17 +108,17 @@ export class RemotePartition implements RemoteLog {
 
   close(): void {
     this.#isClosed = true;
-    this.#tier.forget(this);
+    this.#tier.unregister(this);
   }
 
   // -- Reading ------------------------------------------------------------------------------------------------------
 
   whenKnown(): Promise<void> | null {
-    if (!this.leads || this.#manifest !== null || this.localStartOffset === 0) return null;
-    return this.#tier.withBodyTimeout(
+    if (!this.isLeader || this.#manifest !== null || this.localStartOffset === 0) return null;
+    return this.#tier.withTimeout(
       this.#loading ??= this.#mutex.run(async () => {
         try {
-          await this.#load(this.#present.replica.epoch);
+          await this.#load(this.#local.replica.epoch);
         } finally {
           this.#loading = null;
         }
@@ -125,18 +128,18 @@ export class RemotePartition implements RemoteLog {
 
   async read(from: Offset, maxBytes: number): Promise<RecordBatch[]> {
     const manifest = await this.#readable();
-    if (from < manifest.startOffset) throw outOfRange(this.#present.replica, from);
+    if (from < manifest.startOffset) throw outOfRange(this.#local.replica, from);
     const at = this.#segmentOf(manifest, from);
     const { endOffset } = manifest.segments[at]!;
-    return await this.#inSegment(manifest, at, (reader) => reader.read(from, maxBytes, endOffset));
+    return await this.#readSegment(manifest, at, (reader) => reader.read(from, maxBytes, endOffset));
   }
 
   async batchForTimestamp(timestamp: TimestampMs, from: Offset): Promise<RecordBatch | null> {
-    const { log } = this.#present;
+    const { log } = this.#local;
     for (let next = from;;) {
       if (next >= this.localStartOffset) {
         const found = await log.batchForTimestamp(timestamp, log.committedOffset, next);
-        // The disk may have dropped a part meanwhile, and the search has passed over it.
+        // The local log may have been trimmed during the search, in which case the search skipped those records.
         if (next >= this.localStartOffset) return found;
       }
       const manifest = await this.#readable();
@@ -144,7 +147,7 @@ export class RemotePartition implements RemoteLog {
       while (next < this.localStartOffset && manifest === this.#manifest) {
         const at = this.#segmentOf(manifest, next);
         const { endOffset, maxTimestamp } = manifest.segments[at]!;
-        const [found] = maxTimestamp < timestamp ? [] : await this.#inSegment(manifest, at, async (reader) => {
+        const [found] = maxTimestamp < timestamp ? [] : await this.#readSegment(manifest, at, async (reader) => {
           const batch = await reader.batchForTimestamp(timestamp, next, endOffset);
           return batch === null ? [] : [batch];
         });
@@ -174,11 +177,11 @@ export class RemotePartition implements RemoteLog {
 
   async #readable(): Promise<Manifest> {
     await this.whenKnown();
-    if (this.#manifest === null) throw notLeader(this.#present.replica);
+    if (this.#manifest === null) throw notLeader(this.#local.replica);
     return this.#manifest;
   }
 
-  /** The number of the first segment that ends above `offset`. */
+  /** The index of the first segment that ends above `offset`. */
   #segmentOf({ segments }: Manifest, offset: Offset): number {
     let [low, high] = [0, segments.length];
     while (low < high) {
@@ -187,94 +190,100 @@ export class RemotePartition implements RemoteLog {
       else low = middle + 1;
     }
     if (low < segments.length) return low;
-    throw new SentinelError("storage_error", `${this.#document.name} does not have offset ${offset} of ${this.name}`);
+    throw new SentinelError(
+      "storage_error",
+      `${this.#manifestObject.name} does not contain offset ${offset} of ${this.name}`,
+    );
   }
 
-  async #inSegment(
+  async #readSegment(
     manifest: Manifest,
     at: number,
     read: (reader: Segment["reader"]) => Promise<RecordBatch[]>,
   ): Promise<RecordBatch[]> {
     try {
-      const batches = await this.#tier.withBodyTimeout(
+      const batches = await this.#tier.withTimeout(
         this.#tier.segments.withReader(this.#folder, manifest.segments, at, read),
       );
-      // The epochs of the cluster before a restore mean nothing in this one.
+      // Overwrite the leader epochs, because those written before a restore are meaningless in this cluster.
       for (const batch of batches) batch.stamp(batch.baseOffset, epochIn(manifest, batch.lastOffset));
       return batches;
     } catch (thrown) {
       this.#isStale = true;
-      this.#tier.report(`${this.name} cannot be read from the bucket`, thrown);
+      this.#tier.report(`Cannot read ${this.name} from tiered storage`, thrown);
       throw thrown;
     }
   }
 
   // -- Uploading and trimming -----------------------------------------------------------------------------------------
 
-  /** Followers seal, too: else a new leader would upload much that is there already. */
-  sealWhenDue(nowMs: number, intervalMs: number): void {
-    const active = this.#present.storage.segments.at(-1);
+  /** Followers roll their segments too. Otherwise a new leader would upload many records again. */
+  rollIfDue(nowMs: number, intervalMs: number): void {
+    const active = this.#local.storage.segments.at(-1);
     if (active === undefined || active.sizeBytes === 0) return;
     // Raft control batches alone are not worth an upload.
-    if (active.baseOffset >= this.#present.replica.visibleEndOffset) return;
-    if (this.#filled?.baseOffset !== active.baseOffset) {
-      this.#filled = { baseOffset: active.baseOffset, sinceMs: nowMs };
+    if (active.baseOffset >= this.#local.replica.visibleEndOffset) return;
+    if (this.#activeSegment?.baseOffset !== active.baseOffset) {
+      this.#activeSegment = { baseOffset: active.baseOffset, sinceMs: nowMs };
     }
-    if (nowMs - this.#filled.sinceMs >= intervalMs) this.#present.log.seal();
+    if (nowMs - this.#activeSegment.sinceMs >= intervalMs) this.#local.log.seal();
   }
 
-  requestRetention(): void {
+  scheduleRetention(): void {
     this.#isRetentionDue = true;
   }
 
   get hasWork(): boolean {
-    if (!this.leads || this.#present.log.failure !== null) return false;
-    const isOurs = !this.#isStale && this.#manifest?.epoch === this.#present.replica.epoch;
-    return !isOurs || this.#isRetentionDue || this.#nextSealed() !== null;
+    if (!this.isLeader || this.#local.log.failure !== null) return false;
+    const isCurrent = !this.#isStale && this.#manifest?.epoch === this.#local.replica.epoch;
+    return !isCurrent || this.#isRetentionDue || this.#nextSealed() !== null;
   }
 
-  /** Uploads one segment, if there is one. Retention comes first: a bucket that is full needs it. */
+  /** Uploads the next sealed segment, if any. Applies retention first, which lets a full bucket recover. */
   async work(): Promise<void> {
-    const { replica } = this.#present;
+    const { replica } = this.#local;
     const { localStartOffset } = this;
-    // A topic that is older than its bucket does not begin at 0.
-    await this.#change((manifest) => trimmedBefore(manifest, manifest.segments.length === 0 ? localStartOffset : 0));
+    // If the topic predates tiered storage, its remote log may start above offset 0.
+    await this.#updateManifest((manifest) =>
+      trimmedBefore(manifest, manifest.segments.length === 0 ? localStartOffset : 0)
+    );
     if (this.#isRetentionDue) {
       const offset = await this.#retainedFrom(await this.#readable());
-      await this.#change((manifest) => this.#trimmed(manifest, offset));
+      await this.#updateManifest((manifest) => this.#trimmed(manifest, offset));
     }
-    if (this.leads) await replica.trimLocalBefore(this.startOffset);
+    if (this.isLeader) await replica.trimLocalBefore(this.startOffset);
     await replica.applyRetention(this.#tier.clock.nowMs());
     if (this.endOffset < localStartOffset) {
-      const lacks = `${this.#document.name} lacks the offsets from ${this.endOffset} to ${localStartOffset}`;
-      throw new SentinelError("storage_error", `${lacks}: the bucket is an old copy`);
+      const gap = `${this.#manifestObject.name} is missing offsets ${this.endOffset} to ${localStartOffset}`;
+      throw new SentinelError("storage_error", `${gap}: the bucket is an outdated copy`);
     }
     this.#isRetentionDue = false;
     const segment = this.#nextSealed();
-    if (segment !== null) await this.#send(segment);
+    if (segment !== null) await this.#copySegment(segment);
   }
 
   async trimBefore(offset: Offset): Promise<void> {
-    const { log, replica } = this.#present;
-    // A power loss must not leave a log that ends before its manifest begins.
+    const { log, replica } = this.#local;
+    // A power loss must not leave the local log ending before the manifest's start offset.
     await log.checkpointAt(offset);
-    await this.#tier.withBodyTimeout(this.#change((manifest) => this.#trimmed(manifest, offset)));
-    if (!this.leads) throw notLeader(replica);
+    await this.#tier.withTimeout(this.#updateManifest((manifest) => this.#trimmed(manifest, offset)));
+    if (!this.isLeader) throw notLeader(replica);
     await replica.trimLocalBefore(offset);
   }
 
   /**
-   * The manifest without the records below `offset`. The log start offset never passes the visible end. Once it is there,
-   * the remaining segments hold only Raft control batches, which the local log still has, so they are dropped too.
+   * Returns the manifest without the records below `offset`. The log start offset never passes the visible end. Once it
+   * is there, the remaining segments hold only Raft control batches, which the local log still has, so they are dropped
+   * too.
    */
   #trimmed(manifest: Manifest, offset: Offset): Manifest {
-    const { visibleHighWatermark } = this.#present.replica;
+    const { visibleHighWatermark } = this.#local.replica;
     const trimmed = trimmedBefore(manifest, Math.min(offset, visibleHighWatermark));
     return offset >= visibleHighWatermark && trimmed.segments.length > 0 ? { ...trimmed, segments: [] } : trimmed;
   }
 
   #nextSealed(): Segment | null {
-    const { log, storage: { segments }, replica } = this.#present;
+    const { log, storage: { segments }, replica } = this.#local;
     const { endOffset } = this;
     if (endOffset >= replica.visibleHighWatermark) return null;
     const at = segments.findLastIndex((segment) => segment.endOffset <= endOffset) + 1;
@@ -282,20 +291,20 @@ export class RemotePartition implements RemoteLog {
     return segments[at]!.endOffset <= Math.min(log.committedOffset, log.durableOffset) ? segments[at]! : null;
   }
 
-  async #send(segment: Segment): Promise<void> {
+  async #copySegment(segment: Segment): Promise<void> {
     const { bucket, clock, random } = this.#tier;
-    const { storage, log, replica } = this.#present;
+    const { storage, log, replica } = this.#local;
     if (this.#manifest!.segments.length >= BUCKET_LIMITS.segmentsMax) {
       throw new SentinelError(
         "storage_error",
-        `It has ${BUCKET_LIMITS.segmentsMax} segments there, which is the limit`,
+        `The partition has reached the limit of ${BUCKET_LIMITS.segmentsMax} remote segments`,
       );
     }
-    // What nobody has named for a day is removed. Nothing that is nearly as old may get into a manifest.
-    const isYoung = ({ begunMs }: Upload): boolean => clock.monotonicMs() - begunMs < BUCKET_LIMITS.orphanMs / 2;
-    if (this.#upload?.segment !== segment || !isYoung(this.#upload)) {
+    // Garbage collection deletes day-old unreferenced objects, so an upload near that age must not enter the manifest.
+    const isRecent = ({ startedMs }: Upload): boolean => clock.monotonicMs() - startedMs < BUCKET_LIMITS.orphanMs / 2;
+    if (this.#upload?.segment !== segment || !isRecent(this.#upload)) {
       const name = `${String(segment.baseOffset).padStart(20, "0")}-${replica.epoch}-${newNonce(random)}`;
-      this.#upload = { segment, name, begunMs: clock.monotonicMs(), done: null };
+      this.#upload = { segment, name, startedMs: clock.monotonicMs(), done: null };
     }
     const upload = this.#upload;
     const { starts } = log.epochs.below(segment.endOffset);
@@ -304,9 +313,9 @@ export class RemotePartition implements RemoteLog {
       if (isCorruption(thrown) && storage.segments.includes(segment)) replica.onCorruption(thrown);
       throw thrown;
     });
-    await this.#change((manifest) => {
-      const due = endOf(manifest);
-      if (!isYoung(upload) || due < this.localStartOffset || due >= done.endOffset) return manifest;
+    await this.#updateManifest((manifest) => {
+      const remoteEnd = endOf(manifest);
+      if (!isRecent(upload) || remoteEnd < this.localStartOffset || remoteEnd >= done.endOffset) return manifest;
       const later = starts.filter(({ epoch }) => epoch > (manifest.epochs.at(-1)?.epoch ?? -1));
       return { ...manifest, segments: [...manifest.segments, done], epochs: [...manifest.epochs, ...later] };
     });
@@ -315,20 +324,27 @@ export class RemotePartition implements RemoteLog {
     this.#isRetentionDue = true;
   }
 
-  /** What is not uploaded counts into `retention.bytes`, and stays. */
+  /**
+   * Returns the log start offset after retention. Segments not yet uploaded count toward `retention.bytes` but are
+   * kept.
+   */
   async #retainedFrom(manifest: Manifest): Promise<Offset> {
-    const { log, replica: { retention }, storage } = this.#present;
+    const { log, replica: { retention }, storage } = this.#local;
     const upTo = endOf(manifest);
     const pending = storage.segments.filter(({ endOffset }) => endOffset > upTo);
     const segments = [...manifest.segments, ...pending].map((segment, at, all) => {
       const { baseOffset, endOffset, sizeBytes, maxTimestamp } = segment;
-      // What two segments have counts once.
+      // Count the overlap between two segments only once.
       const share = (endOffset - (all[at - 1]?.endOffset ?? baseOffset)) / Math.max(1, endOffset - baseOffset);
       const newest = maxTimestamp >= 0 ? maxTimestamp : manifest.segments[at]?.uploadedMs ?? null;
       return { baseOffset, endOffset, sizeBytes: Math.floor(sizeBytes * share), newest };
     });
     const point = await retentionPoint({
-      ...{ settings: retention, segments, startOffset: manifest.startOffset, upTo, seen: new Map() },
+      settings: retention,
+      segments,
+      startOffset: manifest.startOffset,
+      upTo,
+      seen: new Map(),
       maxTimestampOf: async ({ newest }) => newest,
       batchAt: async () => undefined,
     }, log.clock.nowMs());
@@ -342,9 +358,12 @@ export class RemotePartition implements RemoteLog {
 
   // -- The manifest -------------------------------------------------------------------------------------------------
 
-  /** Swaps the manifest for what `change` makes of it, unless that is the same one and of this epoch. */
-  #change(change: (manifest: Manifest) => Manifest): Promise<void> {
-    const { epoch } = this.#present.replica;
+  /**
+   * Applies `change` to the manifest and stores it. Skips the write if it is unchanged and already has the current
+   * epoch.
+   */
+  #updateManifest(change: (manifest: Manifest) => Manifest): Promise<void> {
+    const { epoch } = this.#local.replica;
     return this.#mutex.run(async () => {
       try {
         this.#tier.assertWritable();
@@ -352,8 +371,8 @@ export class RemotePartition implements RemoteLog {
         const changed = change(before);
         if (changed === before && before.epoch === epoch) return;
         const manifest = { ...changed, epoch };
-        await this.#document.store(manifest);
-        this.#known = { manifest, epoch };
+        await this.#manifestObject.store(manifest);
+        this.#loaded = { manifest, epoch };
       } catch (thrown) {
         this.#isStale = true;
         throw asSentinelError(thrown);
@@ -361,40 +380,43 @@ export class RemotePartition implements RemoteLog {
     });
   }
 
-  /** The manifest, for the leader of `epoch`. One that is not in the bucket yet has epoch −1. */
+  /** Loads the manifest for the leader of `epoch`. If none exists yet, returns an empty one with epoch −1. */
   async #load(epoch: Epoch): Promise<Manifest> {
-    const { replica } = this.#present;
-    const isDeposed = (): boolean => !this.leads || replica.epoch !== epoch;
+    const { replica } = this.#local;
+    const isDeposed = (): boolean => !this.isLeader || replica.epoch !== epoch;
     if (this.#divergence !== null) throw this.#divergence;
     if (isDeposed()) throw notLeader(replica);
     if (this.#manifest !== null && !this.#isStale) return this.#manifest;
     const { clusterId } = this.#tier;
-    let manifest = await this.#document.load();
+    let manifest = await this.#manifestObject.load();
     if (manifest === null) {
-      // In a wrong bucket all manifests are missing.
+      // Verify ownership first, because every manifest is missing in the wrong bucket.
       this.#tier.assertWritable();
       manifest = { ...emptyManifest(clusterId, -1), startOffset: this.localStartOffset };
     }
-    const isOfThisLog = await this.#isOfThisLog(manifest);
-    const refusal = (detail: string) => new SentinelError("storage_error", `${this.#document.name} ${detail}`);
+    const matchesLocalLog = await this.#matchesLocalLog(manifest);
+    const manifestError = (detail: string) =>
+      new SentinelError("storage_error", `${this.#manifestObject.name} ${detail}`);
     if (isDeposed()) throw notLeader(replica);
-    if (manifest.clusterId !== clusterId) throw refusal(`was taken over by the cluster ${manifest.clusterId}`);
-    if (manifest.epoch > epoch) throw refusal(`is of epoch ${manifest.epoch}, and this leader of ${epoch}`);
-    if (!isOfThisLog) {
-      throw this.#divergence = refusal(`has records that ${this.name} never had: the data directory is an old copy`);
+    if (manifest.clusterId !== clusterId) throw manifestError(`was taken over by cluster ${manifest.clusterId}`);
+    if (manifest.epoch > epoch) throw manifestError(`has epoch ${manifest.epoch}, above this leader's epoch ${epoch}`);
+    if (!matchesLocalLog) {
+      throw this.#divergence = manifestError(
+        `has records that ${this.name} never had: the data directory is an outdated copy`,
+      );
     }
-    this.#known = { manifest, epoch };
+    this.#loaded = { manifest, epoch };
     this.#isStale = false;
     return manifest;
   }
 
-  /** A log that was set back and has grown again has other records at the same offsets. */
-  async #isOfThisLog(manifest: Manifest): Promise<boolean> {
-    const { log, storage } = this.#present;
+  /** Detects divergence: a log that was rolled back and has grown again has different records at the same offsets. */
+  async #matchesLocalLog(manifest: Manifest): Promise<boolean> {
+    const { log, storage } = this.#local;
     const last = manifest.segments.at(-1);
     if (endOf(manifest) > log.committedOffset) return false;
     if (last === undefined || last.endOffset <= this.localStartOffset) return true;
-    // Each replica has compacted its own files.
+    // Replicas compact independently, so their batch CRCs cannot be compared.
     if (last.hasGaps || storage.segments.some(({ compacted }) => compacted !== null)) return true;
     const [batch] = await log.read(last.endOffset - 1, { maxBytes: 1, upTo: log.committedOffset });
     return batch?.crc === last.lastBatchCrc;

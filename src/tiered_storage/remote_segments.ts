@@ -1,4 +1,4 @@
-/** Reading segments in the bucket, by the reader of those on the disk. The indexes that were used last stay in memory. */
+/** Reads remote segments with the same `SegmentReader` as local ones. Recently used indexes are cached in memory. */
 import { Semaphore } from "../base/async.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
@@ -15,7 +15,7 @@ import { TimeIndex } from "../storage/segments/time_index.ts";
 import type { UploadedSegment } from "./manifests.ts";
 import type { CachedObject, RangeCache } from "./range_cache.ts";
 
-/** What a reader takes beside its indexes, counted in entries of these. */
+/** The memory overhead of a reader, expressed in index entries. */
 const READER_ENTRIES = 500;
 
 interface OpenSegment {
@@ -26,7 +26,7 @@ interface OpenSegment {
 export class RemoteSegments {
   readonly #bucket: ObjectStore;
   readonly #cache: RangeCache;
-  /** By their names, in the order of their last use. */
+  /** Keyed by segment name, in LRU order. */
   readonly #open = new Map<string, OpenSegment>();
   readonly #loads = new Semaphore(BUCKET_LIMITS.downloadsMax);
 
@@ -35,7 +35,7 @@ export class RemoteSegments {
     this.#cache = cache;
   }
 
-  /** Lets `read` look into segment number `at` of a manifest. */
+  /** Calls `read` with a reader for the manifest's segment at index `at`. */
   async withReader<Found>(
     folder: string,
     segments: readonly UploadedSegment[],
@@ -51,7 +51,7 @@ export class RemoteSegments {
       return await read(await open.reader);
     } catch (thrown) {
       this.#open.delete(segment.name);
-      if (isCorruption(thrown)) this.#cache.forget(objectOf(folder, segment));
+      if (isCorruption(thrown)) this.#cache.evict(objectOf(folder, segment));
       throw thrown;
     }
   }
@@ -60,23 +60,27 @@ export class RemoteSegments {
     const { name, baseOffset, endOffset, sizeBytes, indexCrcs } = segment;
     const [offsetBytes, timeBytes] = await Promise.all(["index", "timeindex"].map(async (kind, at) => {
       const found = await this.#bucket.get(`${folder}${name}.${kind}`);
-      // Without an index that is missing or damaged, the segment is read from its start.
+      // If an index is missing or corrupt, the segment is scanned from its start.
       return found !== null && crc32c(found.bytes) === indexCrcs[at] ? found.bytes : new Uint8Array();
     }));
     const offsets = OffsetIndex.decode(baseOffset, offsetBytes!, sizeBytes) ?? new OffsetIndex(baseOffset);
     const times = TimeIndex.decode(baseOffset, timeBytes!, endOffset) ?? new TimeIndex(baseOffset);
-    this.#makeRoom(name, READER_ENTRIES + offsets.count + times.count);
-    const [object, behind] = [objectOf(folder, segment), next === undefined ? null : objectOf(folder, next)];
+    this.#evictFor(name, READER_ENTRIES + offsets.count + times.count);
+    const [object, nextObject] = [objectOf(folder, segment), next === undefined ? null : objectOf(folder, next)];
     const logPath = `${this.#bucket.name}/${object.key}`;
     return new SegmentReader({
-      ...{ baseOffset, endOffset, sizeBytes, logPath, indexes: { offsets, times } },
+      baseOffset,
+      endOffset,
+      sizeBytes,
+      logPath,
+      indexes: { offsets, times },
       compacted: segment.hasGaps ? {} : null,
-      file: { readAt: (position, into) => this.#cache.readAt(object, position, into, behind) },
-      rebuildIndexes: () => Promise.reject(corruption(logPath, 0, "a batch is not the one that the index names")),
+      file: { readAt: (position, into) => this.#cache.readAt(object, position, into, nextObject) },
+      rebuildIndexes: () => Promise.reject(corruption(logPath, 0, "the batch does not match its index entry")),
     });
   }
 
-  #makeRoom(name: string, entries: number): void {
+  #evictFor(name: string, entries: number): void {
     let total = 0;
     for (const [each, open] of [...this.#open].reverse()) {
       if (each === name) open.entries = entries;
@@ -98,36 +102,38 @@ export interface UploadTarget {
 }
 
 /**
- * Copies a sealed segment and its indexes into the bucket, where they count once a manifest names them.
+ * Uploads a sealed segment and its indexes. They become part of the remote log once the manifest references them.
  *
- * Every batch is checked first: the other replicas will drop their copies, so this one must be whole. The indexes come
- * from that walk, since those on the disk are only caches. The file is opened anew, so that no trim waits for the bucket.
+ * Every batch is verified first, because the other replicas will delete their copies. The indexes are rebuilt during
+ * that scan, since the local index files are only caches. The file is opened separately so that trimming never waits
+ * for the object store.
  */
 export async function uploadSegment(
   { disk, directory, settings }: SegmentStorage,
   { baseOffset, endOffset, sizeBytes, logPath, compacted }: Segment,
   { bucket, folder, name, nowMs: uploadedMs }: UploadTarget,
 ): Promise<UploadedSegment> {
-  const walked = new Segment(disk, directory, baseOffset);
+  const scanned = new Segment(disk, directory, baseOffset);
   const contiguous = compacted === null;
   let lastBatchCrc = 0;
   const raftBatches = new RaftBatchRuns();
   const file = await disk.open(logPath, "read");
   try {
-    const whole = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1, contiguous };
-    const end = await scanSegment(file, whole, (batch) => {
-      walked.recordAppended(batch, settings.indexIntervalBytes);
+    const range = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1, contiguous };
+    const end = await scanSegment(file, range, (batch) => {
+      scanned.recordAppended(batch, settings.indexIntervalBytes);
       lastBatchCrc = batch.crc;
       raftBatches.append(batch);
       return null;
     });
-    const fault = end.error ?? (end.nextOffset === endOffset ? null : `it does not end at offset ${endOffset}`);
-    if (fault !== null) throw corruption(logPath, end.position, fault);
+    const error = end.error ??
+      (end.nextOffset === endOffset ? null : `the segment does not end at offset ${endOffset}`);
+    if (error !== null) throw corruption(logPath, end.position, error);
     await bucket.put(`${folder}${name}.log`, file, sizeBytes);
   } finally {
     await file.close();
   }
-  const { indexes, maxTimestamp, maxTimestampOffset } = walked;
+  const { indexes, maxTimestamp, maxTimestampOffset } = scanned;
   indexes.appendFinalTimeEntry({ timestamp: maxTimestamp, lastOffset: maxTimestampOffset });
   const put = async (kind: string, bytes: Uint8Array): Promise<number> => {
     await bucket.put(`${folder}${name}.${kind}`, sourceOf(bytes), bytes.length);
@@ -135,20 +141,26 @@ export async function uploadSegment(
   };
   const visibleEndOffset = raftBatches.visibleEnd(endOffset);
   return {
-    ...{ name, baseOffset, endOffset, sizeBytes, maxTimestamp, uploadedMs, ...(contiguous ? {} : { hasGaps: true }) },
+    name,
+    baseOffset,
+    endOffset,
+    sizeBytes,
+    maxTimestamp,
+    uploadedMs,
+    ...(contiguous ? {} : { hasGaps: true }),
     ...(visibleEndOffset < endOffset ? { visibleEndOffset } : {}),
     lastBatchCrc,
     indexCrcs: [await put("index", indexes.offsets.encode()), await put("timeindex", indexes.times.encode())],
   };
 }
 
-/** Bytes in memory, as `Bucket.put` takes them. */
+/** Wraps a buffer as a source for `ObjectStore.put`. */
 export function sourceOf(bytes: Uint8Array): Parameters<ObjectStore["put"]>[1] {
   return {
     async readAt(position, into) {
-      const piece = bytes.subarray(position, position + into.length);
-      into.set(piece);
-      return piece.length;
+      const chunk = bytes.subarray(position, position + into.length);
+      into.set(chunk);
+      return chunk.length;
     },
   };
 }

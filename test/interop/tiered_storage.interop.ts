@@ -1,4 +1,7 @@
-/** Real brokers and a real SeaweedFS, with a proxy between them that fails. An argument chooses checks by their names. */
+/**
+ * Verifies tiered storage with broker processes and a real SeaweedFS, connected through a fault-injecting proxy. An
+ * optional argument selects checks by name.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +16,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { checkBucket } from "../conformance/object_store.ts";
 import { installReaders, kafkaOf, kcatProgram, readByKcat, READERS } from "../tiered_storage/readers.ts";
 import { installSeaweed, Seaweed } from "../tiered_storage/seaweed.ts";
-import { PASS, type ProxyRule, refusal, StoreProxy } from "../tiered_storage/store_proxy.ts";
+import { errorResponse, PASS, type ProxyRule, StoreProxy } from "../tiered_storage/store_proxy.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { type BrokerOptions, BrokerProcess } from "../processes/broker_process.ts";
@@ -23,10 +26,10 @@ import { cacheDirectory, CannotRun } from "./suite.mjs";
 
 const IS_NAMED = process.env["SENTINEL_INTEROP_NAMED"] === "1";
 const KIND = (process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun") as ProgramKind;
-const GONE_MS = 1_000 * Number(process.env["SENTINEL_BUCKET_GONE_SECONDS"] ?? 0);
-/** The checks that run when the suite is not asked for by name. */
-const ALWAYS_REGEXP = /ignores|in parts|is gone|tiered-storage\.md/;
-const MOMENTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
+const OUTAGE_MS = 1_000 * Number(process.env["SENTINEL_BUCKET_GONE_SECONDS"] ?? 0);
+/** Matches the checks that run when the suite is not selected by name. */
+const ALWAYS_REGEXP = /ignores|multipart|is down|tiered-storage\.md/;
+const KILL_POINTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
 const ORDERS = "/v1/topics/orders";
 const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" };
 const readers = { ...READERS };
@@ -36,8 +39,10 @@ async function until(what: string, condition: () => unknown): Promise<void> {
   for (const endMs = Date.now() + HANG_MS_MAX; !await condition(); await pause(50)) assert.ok(Date.now() < endMs, what);
 }
 
-/** What is refused for now, and has not happened, is asked again. */
-async function ask({ http }: BrokerProcess, path: string, method = "GET", body?: unknown) {
+/**
+ * Sends an HTTP request, retrying on status 503 and above. POST requests carry an idempotency key, so retries are safe.
+ */
+async function httpRequest({ http }: BrokerProcess, path: string, method = "GET", body?: unknown) {
   const headers = {
     "content-type": "application/json",
     ...(method === "POST" ? { "idempotency-key": crypto.randomUUID() } : {}),
@@ -45,9 +50,9 @@ async function ask({ http }: BrokerProcess, path: string, method = "GET", body?:
   const text = typeof body === "string" ? body : JSON.stringify(body) ?? null;
   for (const endMs = Date.now() + HANG_MS_MAX;; await pause(50)) {
     const response = await fetch(http + path, { method, headers, body: text });
-    const answer = await response.json();
-    if (response.ok) return answer;
-    assert.ok(response.status >= 503 && Date.now() < endMs, JSON.stringify(answer));
+    const result = await response.json();
+    if (response.ok) return result;
+    assert.ok(response.status >= 503 && Date.now() < endMs, JSON.stringify(result));
   }
 }
 
@@ -56,10 +61,13 @@ async function metric({ http }: BrokerProcess, name: string): Promise<number> {
   return Number(new RegExp(`^sentinel_bucket_${name} (\\d+)`, "m").exec(text)![1]);
 }
 
-/** One check's prefix, proxy and directory, and what was acknowledged in partition 0 of `orders`. */
-class Site {
+/**
+ * The fixture of one check: its bucket prefix, proxy and directory, and the values acknowledged in partition 0 of
+ * `orders`.
+ */
+class Fixture {
   readonly values: string[] = [];
-  readonly ends = new AsyncDisposableStack();
+  readonly cleanup = new AsyncDisposableStack();
   readonly prefix = crypto.randomUUID();
   readonly args = [
     "--bucket",
@@ -71,19 +79,19 @@ class Site {
   readonly proxy: StoreProxy;
   readonly directory: string;
   environment: Record<string, string> = {};
-  /** The one that is asked. */
+  /** The broker that receives requests. */
   broker!: BrokerProcess;
 
   constructor(store: Seaweed, root: string) {
     this.store = store;
-    this.proxy = this.ends.use(new StoreProxy(store.environment.AWS_ENDPOINT_URL));
+    this.proxy = this.cleanup.use(new StoreProxy(store.environment.AWS_ENDPOINT_URL));
     mkdirSync(this.directory = join(root, this.prefix));
   }
 
   spawn(data = "data", options: BrokerOptions = {}): BrokerProcess {
     const { args, environment } = this;
     const dataPath = join(this.directory, data);
-    return this.broker = this.ends.use(new BrokerProcess({ kind: KIND, dataPath, args, environment, ...options }));
+    return this.broker = this.cleanup.use(new BrokerProcess({ kind: KIND, dataPath, args, environment, ...options }));
   }
 
   async cluster(command: "serve" | "restore"): Promise<BrokerProcess[]> {
@@ -93,23 +101,23 @@ class Site {
       args,
       nodes: Array(3).fill({ subcommand: command, environment }),
     };
-    const { nodes } = this.ends.use(await ClusterProcesses.start({ kinds: [KIND, KIND, KIND], ...options }));
+    const { nodes } = this.cleanup.use(await ClusterProcesses.start({ kinds: [KIND, KIND, KIND], ...options }));
     this.broker = nodes[0]!.process;
     return nodes.map((node) => node.process);
   }
 
-  /** A broker, unless there is one, with a record that is only in the bucket. */
-  async begin(data = "data"): Promise<void> {
+  /** Starts a broker if none is running, and produces a record that ends up only in the object store. */
+  async setUp(data = "data"): Promise<void> {
     await (this.broker ?? this.spawn()).ready();
-    // The second one finds the topic that it asks for, though the broker has added a setting.
-    for (const _ of [1, 2]) await ask(this.broker, ORDERS, "PUT", { partitions: 2, config: CONFIG });
+    // The second PUT must match the existing topic, even though the broker has added a config to it.
+    for (const _ of [1, 2]) await httpRequest(this.broker, ORDERS, "PUT", { partitions: 2, config: CONFIG });
     await this.produce();
-    await this.whenOffDisk(data);
+    await this.waitUntilOffloaded(data);
   }
 
   async produce(sizeBytes = 100): Promise<void> {
     const value = `v${randomBytes(sizeBytes / 2).toString("hex")}`;
-    await ask(this.broker, `${ORDERS}/raw?partition=0`, "POST", value);
+    await httpRequest(this.broker, `${ORDERS}/raw?partition=0`, "POST", value);
     this.values.push(value);
   }
 
@@ -118,36 +126,42 @@ class Site {
     return parseInt(names.sort()[0]!);
   }
 
-  async whenOffDisk(data = "data"): Promise<void> {
-    const { tail } = await ask(this.broker, `${ORDERS}/partitions/0/records?from=latest`);
-    await until("the disk keeps what it should not", () => this.localStart(data) >= tail);
+  async waitUntilOffloaded(data = "data"): Promise<void> {
+    const { tail } = await httpRequest(this.broker, `${ORDERS}/partitions/0/records?from=latest`);
+    await until("uploaded segments were not deleted from the local disk", () => this.localStart(data) >= tail);
   }
 
-  async whenSaved(brokers: readonly BrokerProcess[]): Promise<void> {
+  async waitUntilSaved(brokers: readonly BrokerProcess[]): Promise<void> {
     const seconds = Date.now() / 1_000;
     const saved = () => Promise.all(brokers.map((broker) => metric(broker, "saved_timestamp_seconds")));
-    await until("offsets are not saved", async () => Math.max(...await saved()) > seconds);
+    await until(
+      "committed offsets were not saved to the object store",
+      async () => Math.max(...await saved()) > seconds,
+    );
   }
 
   async checkRecords(): Promise<void> {
     const values: string[] = [];
     for (let page = { next: "earliest", tail: "", records: [] }; page.next !== page.tail;) {
-      page = await ask(this.broker, `${ORDERS}/partitions/0/records?from=${page.next}`);
+      page = await httpRequest(this.broker, `${ORDERS}/partitions/0/records?from=${page.next}`);
       values.push(...page.records.map(({ value }) => value));
     }
     assert.ok(
       String(values) === String(this.values),
-      `${values.length} records are not the ${this.values.length} sent`,
+      `the ${values.length} records read differ from the ${this.values.length} produced`,
     );
   }
 
-  /** kill -9 when such a request comes: before the store has it, or when it has done it and the broker does not know. */
-  killAt(request: RegExp, moment: "before" | "after"): Promise<void> {
+  /**
+   * Kills the broker on a matching request: either before the store receives it, or after the store has executed it but
+   * before the broker gets the response.
+   */
+  killAt(request: RegExp, killPoint: "before" | "after"): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.proxy.rule = async (line, pass) => {
       if (!request.test(line)) return await pass();
       this.proxy.rule = async () => null;
-      if (moment === "after") await pass();
+      if (killPoint === "after") await pass();
       await this.broker.kill();
       this.proxy.rule = PASS;
       resolve();
@@ -157,73 +171,77 @@ class Site {
   }
 }
 
-async function killUploads(site: Site, steps: readonly RegExp[], sizeBytes: number): Promise<void> {
-  await site.begin();
-  for (const moment of MOMENTS) {
-    // The upload waits for the producer's answer. Then each start begins it anew, and gets one step further.
+async function killUploads(fixture: Fixture, steps: readonly RegExp[], sizeBytes: number): Promise<void> {
+  await fixture.setUp();
+  for (const killPoint of KILL_POINTS) {
+    // Delay the upload until the produce is acknowledged. Each restart then repeats the upload and gets one step
+    // further.
     const { promise: produced, resolve } = Promise.withResolvers<void>();
-    site.proxy.rule = (line, pass) => produced.then(() => site.proxy.rule(line, pass));
-    await site.produce(sizeBytes);
+    fixture.proxy.rule = (line, pass) => produced.then(() => fixture.proxy.rule(line, pass));
+    await fixture.produce(sizeBytes);
     for (const [at, step] of steps.entries()) {
-      const killed = site.killAt(step, moment);
+      const killed = fixture.killAt(step, killPoint);
       if (at === 0) resolve();
-      else site.spawn();
+      else fixture.spawn();
       await killed;
-      assert.equal(site.localStart(), site.values.length - 1);
+      assert.equal(fixture.localStart(), fixture.values.length - 1);
     }
-    await site.spawn().ready();
-    await site.whenOffDisk();
-    await site.checkRecords();
+    await fixture.spawn().ready();
+    await fixture.waitUntilOffloaded();
+    await fixture.checkRecords();
   }
 }
 
-/** Records are taken and kept while the store follows `rule`, also after a restart; afterwards all is uploaded. */
-async function outlast(site: Site, rule: ProxyRule, { forMs = 0, restarts = true } = {}): Promise<void> {
-  await site.begin();
+/**
+ * Checks that records are accepted and kept locally while the store follows `rule`, even across a restart, and are
+ * uploaded once it recovers.
+ */
+async function checkOutage(fixture: Fixture, rule: ProxyRule, { forMs = 0, restarts = true } = {}): Promise<void> {
+  await fixture.setUp();
   let writes = 0;
-  site.proxy.rule = (line, pass) => {
+  fixture.proxy.rule = (line, pass) => {
     if (/^PUT .*\.log/.test(line)) writes += 1;
     return rule(line, pass);
   };
   const endMs = Date.now() + forMs;
   do {
-    await site.produce();
+    await fixture.produce();
     await pause(forMs / 500);
   } while (Date.now() < endMs);
-  await until("no upload is tried", () => writes > 0);
+  await until("no upload was attempted", () => writes > 0);
   if (restarts) {
-    await until("the log says nothing", () => site.broker.errors.includes("s3://logs/"));
-    await site.broker.kill();
-    await site.spawn().ready();
+    await until("the broker did not log the failure", () => fixture.broker.errors.includes("s3://logs/"));
+    await fixture.broker.kill();
+    await fixture.spawn().ready();
   }
-  await site.produce();
-  assert.equal(site.localStart(), 1);
-  assert.ok(await metric(site.broker, "pending_bytes") > 0);
-  site.proxy.rule = PASS;
-  await site.whenOffDisk();
-  await site.checkRecords();
+  await fixture.produce();
+  assert.equal(fixture.localStart(), 1);
+  assert.ok(await metric(fixture.broker, "pending_bytes") > 0);
+  fixture.proxy.rule = PASS;
+  await fixture.waitUntilOffloaded();
+  await fixture.checkRecords();
 }
 
 const MANIFEST_SWAP = /^PUT .*\/0\/manifest/;
 
-const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
-  "the store is what the simulated one is": ({ store, prefix }) =>
+const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
+  "the real object store behaves like the simulated one": ({ store, prefix }) =>
     checkBucket(store.bucket(prefix), IS_NAMED ? 1_001 : 3),
 
-  async "two leaders race for a manifest, and one wins"({ store, prefix }) {
+  async "exactly one of two leaders wins the race for a manifest"({ store, prefix }) {
     await inParallel(100, async (key) => {
       const leaders = [1, 2].map(() =>
         new VersionedObject({ bucket: store.bucket(prefix), random }, `${key}`, MANIFEST)
       );
-      for (const round of ["made", "replaced"]) {
+      for (const round of ["created", "replaced"]) {
         for (const leader of leaders) await leader.load();
-        // A busy SeaweedFS answers 500 now and then.
+        // Retry, because SeaweedFS occasionally returns 500 under load.
         const won: boolean[] = [];
         await Promise.all(
           leaders.map((leader, epoch) =>
             until(
-              "the store fails",
-              () => leader.swap(emptyManifest("", epoch)).then((isWon) => (won[epoch] = isWon, true), () => false),
+              "the store keeps failing",
+              () => leader.swap(emptyManifest("", epoch)).then((hasWon) => (won[epoch] = hasWon, true), () => false),
             )
           ),
         );
@@ -233,140 +251,157 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     });
   },
 
-  async "a store that ignores conditions is refused, and wrong keys are named"(site) {
-    const environment = { ...site.environment, AWS_SECRET_ACCESS_KEY: "wrong" };
-    await assert.rejects(site.spawn("data", { environment }).ready(), /403 SignatureDoesNotMatch/);
-    site.proxy.rule = async () => ({ status: 200, headers: { etag: '"1"' }, body: new Uint8Array() });
-    await assert.rejects(site.spawn().ready(), /2 of 2 writes with the same If-None-Match passed/);
+  async "startup rejects a store that ignores conditional writes, and reports wrong credentials"(fixture) {
+    const environment = { ...fixture.environment, AWS_SECRET_ACCESS_KEY: "wrong" };
+    await assert.rejects(fixture.spawn("data", { environment }).ready(), /403 SignatureDoesNotMatch/);
+    fixture.proxy.rule = async () => ({ status: 200, headers: { etag: '"1"' }, body: new Uint8Array() });
+    await assert.rejects(fixture.spawn().ready(), /2 of 2 writes with the same If-None-Match succeeded/);
   },
 
-  "kill -9 at each step of an upload": (site) =>
-    killUploads(site, [/^PUT .*\.log/, /^PUT .*\.index/, /^PUT .*\.timeindex/, MANIFEST_SWAP], 100),
+  "kill -9 at each step of an upload": (fixture) =>
+    killUploads(fixture, [/^PUT .*\.log/, /^PUT .*\.index/, /^PUT .*\.timeindex/, MANIFEST_SWAP], 100),
 
-  "kill -9 at each step of an upload in parts": (site) =>
-    killUploads(site, [/^POST .*uploads/, /partNumber=2/, /^POST .*uploadId/], 9_000_000),
+  "kill -9 at each step of a multipart upload": (fixture) =>
+    killUploads(fixture, [/^POST .*uploads/, /partNumber=2/, /^POST .*uploadId/], 9_000_000),
 
-  async "kill -9 at each step of a trim"(site) {
-    await site.begin();
-    await site.produce();
-    await site.whenOffDisk();
-    for (const [at, moment] of (["before", "after"] as const).entries()) {
-      const killed = site.killAt(MANIFEST_SWAP, moment);
-      // Room for one record. The second time the setting is there, and the start trims.
+  async "kill -9 at each step of a trim"(fixture) {
+    await fixture.setUp();
+    await fixture.produce();
+    await fixture.waitUntilOffloaded();
+    for (const [at, killPoint] of (["before", "after"] as const).entries()) {
+      const killed = fixture.killAt(MANIFEST_SWAP, killPoint);
+      // Retain a single record. In the second round the config is already set, so the trim runs at startup.
       const config = { "retention.bytes": "100" };
-      if (at === 0) void ask(site.broker, ORDERS, "PATCH", { config }).catch(() => {});
-      else site.spawn();
+      if (at === 0) void httpRequest(fixture.broker, ORDERS, "PATCH", { config }).catch(() => {});
+      else fixture.spawn();
       await killed;
     }
-    await site.spawn().ready();
-    site.values.shift();
-    await site.checkRecords();
+    await fixture.spawn().ready();
+    fixture.values.shift();
+    await fixture.checkRecords();
   },
 
-  async "kill -9 at each step of a restore"(site) {
-    await site.begin();
-    await ask(site.broker, "/v1/groups/g/offsets", "PUT", { offsets: [{ topic: "orders", partition: 0, offset: 1 }] });
-    await site.whenSaved([site.broker]);
-    await site.broker.kill();
+  async "kill -9 at each step of a restore"(fixture) {
+    await fixture.setUp();
+    await httpRequest(fixture.broker, "/v1/groups/g/offsets", "PUT", {
+      offsets: [{ topic: "orders", partition: 0, offset: 1 }],
+    });
+    await fixture.waitUntilSaved([fixture.broker]);
+    await fixture.broker.kill();
     for (const step of [/^PUT .*cluster.json/, MANIFEST_SWAP, /^PUT .*cluster.json/]) {
-      for (const moment of MOMENTS) {
-        const killed = site.killAt(step, moment);
-        site.spawn("new", { subcommand: "restore" });
+      for (const killPoint of KILL_POINTS) {
+        const killed = fixture.killAt(step, killPoint);
+        fixture.spawn("new", { subcommand: "restore" });
         await killed;
       }
     }
-    await site.spawn("new").ready();
-    await site.produce();
-    await site.checkRecords();
-    assert.equal((await ask(site.broker, "/v1/groups/g/offsets")).offsets[0].offset, 1);
-    await assert.rejects(site.spawn().ready(), /belongs to the cluster/);
+    await fixture.spawn("new").ready();
+    await fixture.produce();
+    await fixture.checkRecords();
+    assert.equal((await httpRequest(fixture.broker, "/v1/groups/g/offsets")).offsets[0].offset, 1);
+    await assert.rejects(fixture.spawn().ready(), /belongs to cluster/);
   },
 
-  "the store is slow": (site) =>
-    outlast(site, (_, pass) => until("it stays slow", () => site.proxy.rule === PASS).then(pass), { restarts: false }),
-  "the store is full": (site) =>
-    outlast(site, async (line, pass) => line.startsWith("PUT") ? refusal(507, "InsufficientStorage") : await pass()),
-  "the store refuses": (site) =>
-    outlast(site, async (line, pass) => line.startsWith("PUT") ? refusal(403, "AccessDenied") : await pass()),
-  "the store is gone": (site) => outlast(site, async () => null, { forMs: GONE_MS }),
+  "the store is slow": (fixture) =>
+    checkOutage(
+      fixture,
+      (_, pass) => until("the store never recovered", () => fixture.proxy.rule === PASS).then(pass),
+      { restarts: false },
+    ),
+  "the store is full": (fixture) =>
+    checkOutage(
+      fixture,
+      async (line, pass) => line.startsWith("PUT") ? errorResponse(507, "InsufficientStorage") : await pass(),
+    ),
+  "the store denies writes": (fixture) =>
+    checkOutage(
+      fixture,
+      async (line, pass) => line.startsWith("PUT") ? errorResponse(403, "AccessDenied") : await pass(),
+    ),
+  "the store is down": (fixture) => checkOutage(fixture, async () => null, { forMs: OUTAGE_MS }),
 
-  async "a cluster loses a leader, then all disks: every client reads the same from the restored one"(site) {
-    const nodes = await site.cluster("serve");
-    await site.begin("serve/node-1");
-    const { leader } = (await ask(site.broker, ORDERS)).partitions[0];
-    await site.produce();
+  async "after losing a leader and then all disks, every client reads the same records from the restored cluster"(
+    fixture,
+  ) {
+    const nodes = await fixture.cluster("serve");
+    await fixture.setUp("serve/node-1");
+    const { leader } = (await httpRequest(fixture.broker, ORDERS)).partitions[0];
+    await fixture.produce();
     await nodes.splice(leader - 1, 1)[0]!.kill();
-    site.broker = nodes[0]!;
+    fixture.broker = nodes[0]!;
     const middleMs = Date.now();
-    for (let count = 0; count < 20; count += 1) await site.produce(1_000);
-    await ask(site.broker, "/v1/groups/g/offsets", "PUT", { offsets: [{ topic: "orders", partition: 0, offset: 2 }] });
-    await site.whenOffDisk(`serve/node-${leader === 1 ? 2 : 1}`);
-    await site.whenSaved(nodes);
-    assert.deepEqual(await readByKcat(site.broker, site.values.length), site.values);
+    for (let count = 0; count < 20; count += 1) await fixture.produce(1_000);
+    await httpRequest(fixture.broker, "/v1/groups/g/offsets", "PUT", {
+      offsets: [{ topic: "orders", partition: 0, offset: 2 }],
+    });
+    await fixture.waitUntilOffloaded(`serve/node-${leader === 1 ? 2 : 1}`);
+    await fixture.waitUntilSaved(nodes);
+    assert.deepEqual(await readByKcat(fixture.broker, fixture.values.length), fixture.values);
     const described = async () => {
-      const { config, partitions } = await ask(site.broker, ORDERS);
+      const { config, partitions } = await httpRequest(fixture.broker, ORDERS);
       return [config, partitions.map(({ replicas }: { replicas: number[] }) => replicas.length)];
     };
-    const [before, { clusterId }] = [await described(), await ask(site.broker, "/v1/cluster")];
+    const [before, { clusterId }] = [await described(), await httpRequest(fixture.broker, "/v1/cluster")];
     for (const node of nodes) await node.kill();
 
-    await site.cluster("restore");
+    await fixture.cluster("restore");
     assert.deepEqual(await described(), before);
-    assert.notEqual((await ask(site.broker, "/v1/cluster")).clusterId, clusterId);
-    await site.produce();
-    await site.whenOffDisk("restore/node-1");
-    await site.checkRecords();
+    assert.notEqual((await httpRequest(fixture.broker, "/v1/cluster")).clusterId, clusterId);
+    await fixture.produce();
+    await fixture.waitUntilOffloaded("restore/node-1");
+    await fixture.checkRecords();
     for (const [name, read] of Object.entries(readers)) {
-      assert.deepEqual(await read(site.broker, site.values.length), site.values, name);
+      assert.deepEqual(await read(fixture.broker, fixture.values.length), fixture.values, name);
     }
-    assert.deepEqual(await readByKcat(site.broker, 1, `s@${middleMs}`), [site.values[2]]);
-    const admin = kafkaOf(site.broker).admin();
+    assert.deepEqual(await readByKcat(fixture.broker, 1, `s@${middleMs}`), [fixture.values[2]]);
+    const admin = kafkaOf(fixture.broker).admin();
     assert.equal((await admin.fetchOffsets({ groupId: "g" }))[0]!.partitions[0]!.offset, "2");
     await admin.disconnect();
   },
 
-  async "docs/tiered-storage.md, typed as it stands there"({ directory, store }) {
+  async "the commands of docs/tiered-storage.md work as written"({ directory, store }) {
     const page = readFileSync(join(ROOT, "docs/tiered-storage.md"), "utf8");
     const [port, http] = await freeClusterPorts(network, 2);
-    // The first block has the reader's own keys. Ports are free ones.
-    const typed = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(1).map(([, block]) => block).join("").replaceAll(
+    // Skip the first block, which sets the reader's own credentials, and substitute free ports.
+    const commands = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(1).map(([, block]) => block).join("").replaceAll(
       "8080",
       `${http}`,
     ).replace(/^ +/gm, "");
     const variables = {
       ...store.environment,
-      ...{
-        SENTINEL_PORT: port,
-        SENTINEL_HTTP_PORT: http,
-        SENTINEL_BROKER: `127.0.0.1:${port}`,
-        SENTINEL_HTTP: `127.0.0.1:${http}`,
-      },
+      SENTINEL_PORT: port,
+      SENTINEL_HTTP_PORT: http,
+      SENTINEL_BROKER: `127.0.0.1:${port}`,
+      SENTINEL_HTTP: `127.0.0.1:${http}`,
       PATH: `${directory}:$PATH`,
     };
     writeFileSync(join(directory, "sentinel"), `#!/bin/sh\nexec ${shellWord(KIND)} "$@"\n`, { mode: 0o700 });
     const exports = Object.entries(variables).map(([name, value]) => `export ${name}="${value}"\n`).join("");
-    const { code, out, errors } = await shell(`set -e; trap 'kill $!' EXIT; cd "${directory}"\n${exports}${typed}`);
+    const { code, out, errors } = await shell(`set -e; trap 'kill $!' EXIT; cd "${directory}"\n${exports}${commands}`);
     assert.equal(code, 0, errors);
-    assert.deepEqual(out.match(/^(one|two|three)$/gm), typed.match(/(?<=^# > ).*/gm));
+    assert.deepEqual(out.match(/^(one|two|three)$/gm), commands.match(/(?<=^# > ).*/gm));
   },
 };
 
-/** They run beside each other: most of their time is waiting. */
+/** Runs the checks concurrently, because they spend most of their time waiting. */
 async function runChecks(root: string): Promise<boolean[]> {
   await using store = await Seaweed.start(installSeaweed(cacheDirectory()), join(root, "store"));
   const chosen = Object.entries(CHECKS).filter(([name]) =>
     name.match(process.argv[2] ?? (IS_NAMED ? "" : ALWAYS_REGEXP))
   );
   return await Promise.all(chosen.map(async ([name, check]) => {
-    const site = new Site(store, root);
-    await using _ = site.ends;
-    site.environment = { ...store.environment, AWS_ENDPOINT_URL: await site.proxy.listen() };
+    const fixture = new Fixture(store, root);
+    await using _ = fixture.cleanup;
+    fixture.environment = { ...store.environment, AWS_ENDPOINT_URL: await fixture.proxy.listen() };
     try {
-      await Promise.race([check(site), pause(GONE_MS + 2 * HANG_MS_MAX).then(() => assert.fail("it does not end"))]);
+      await Promise.race([
+        check(fixture),
+        pause(OUTAGE_MS + 2 * HANG_MS_MAX).then(() => assert.fail("the check timed out")),
+      ]);
       console.log(`ok      ${name}`);
       return true;
     } catch (thrown) {
-      console.log(`FAILED  ${name}`, thrown, site.broker?.errors);
+      console.log(`FAILED  ${name}`, thrown, fixture.broker?.errors);
       return false;
     }
   }));

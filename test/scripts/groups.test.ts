@@ -1,61 +1,65 @@
 import { type ErrorCode, ERRORS } from "../../src/base/errors.ts";
-import type { GroupAnswer, TopicPartition } from "../../src/coordinator/group/types.ts";
+import type { GroupResult, TopicPartition } from "../../src/coordinator/group/types.ts";
 import {
-  formatAnswer,
   formatAssignment,
   formatRecord,
+  formatResult,
   GROUP_SETTINGS,
   GroupHarness,
 } from "../coordinator/group/group_harness.ts";
 import { runScripts } from "./run_scripts.ts";
 
-interface Named {
+interface MemberState {
   memberId: string;
   generation: number;
   instanceId: string | null;
 }
 
 /**
- * `join NAME [id=ID] [instance=I] [protocols=a,b] [topics=t] [session=MS] [rebalance=MS] [type=T] [v3] [v8]` (v3: no id is
- * asked for first; v8: cannot skip an assignment) · `sync NAME [MEMBER=t-0,t-1 …] [generation=N]` · `heartbeat NAME` ·
- * `leave NAME [NAME …]` · `commit NAME t-0 OFFSET` (`-` for nobody) · `offset t-0` · `advance MS` · `stored` ·
- * `refused CODE` · `slow` (appends wait for `stored`; without it they are stored at once) · `expire` · `delete` ·
- * `state` · `restart` · `retention MS` (begins anew with it). A name stands for the id and the generation that it was told last.
+ * Interprets the group scripts. A member name stands for the member id and generation that it last received.
+ *
+ * - `join NAME [id=ID] [instance=I] [protocols=a,b] [topics=t] [session=MS] [rebalance=MS] [type=T] [v3] [v8]`, where
+ *   `v3` skips MEMBER_ID_REQUIRED and `v8` does not support `skipAssignment`
+ * - `sync NAME [MEMBER=t-0,t-1 …] [generation=N]`, `heartbeat NAME`, `leave NAME [NAME …]`
+ * - `commit NAME t-0 OFFSET` (NAME `-` commits without a member id), `offset t-0`
+ * - `slow` holds each append until `stored` or `fail CODE`; otherwise appends complete immediately
+ * - `advance MS`, `expire`, `delete`, `state`, `restart`
+ * - `retention MS` starts a new group with this offset retention
  */
 class GroupInterpreter {
-  #driver = new GroupHarness();
-  readonly #named = new Map<string, Named>();
-  readonly #asked = new Map<number, string>();
+  #harness = new GroupHarness();
+  readonly #members = new Map<string, MemberState>();
+  readonly #requestLabels = new Map<number, string>();
   #lines: string[] = [];
   #isSlow = false;
 
   constructor() {
-    this.#driver.onAnswer = (ticket, answer) => this.#onAnswer(ticket, answer);
+    this.#harness.onResponse = (requestId, result) => this.#onResponse(requestId, result);
   }
 
-  async run(command: string, words: readonly string[]): Promise<string> {
+  async run(command: string, args: readonly string[]): Promise<string> {
     this.#lines = [];
-    const answer = this.#do(command, words);
-    this.#take();
-    return [...(answer === "" ? [] : [answer]), ...this.#lines].join("\n");
+    const result = this.#execute(command, args);
+    this.#drainEffects();
+    return [...(result === "" ? [] : [result]), ...this.#lines].join("\n");
   }
 
-  #do(command: string, words: readonly string[]): string {
-    const { group } = this.#driver;
-    const [name = "", second = "", third = ""] = words;
+  #execute(command: string, args: readonly string[]): string {
+    const { group } = this.#harness;
+    const [name = "", second = "", third = ""] = args;
     switch (command) {
       case "join":
-        return this.#join(name, optionsOf(words.slice(1)));
+        return this.#join(name, optionsOf(args.slice(1)));
       case "sync":
-        return this.#sync(name, optionsOf(words.slice(1)));
+        return this.#sync(name, optionsOf(args.slice(1)));
       case "heartbeat":
-        return group.heartbeat(this.#of(name), this.#driver.now) ?? "fine";
+        return group.heartbeat(this.#member(name), this.#harness.now) ?? "ok";
       case "leave":
-        return group.leave(words.map((each) => leavingOf(this.#of(each), each)), this.#driver.now)
+        return group.leave(args.map((each) => leavingOf(this.#member(each), each)), this.#harness.now)
           .map(({ error }) => error ?? "left").join(", ");
       case "commit": {
-        const claim = name === "-" ? { memberId: "", generation: -1 } : this.#of(name);
-        this.#asked.set(this.#driver.commit(claim, partitionOf(second), Number(third)), `commit ${name}`);
+        const identity = name === "-" ? { memberId: "", generation: -1 } : this.#member(name);
+        this.#requestLabels.set(this.#harness.commit(identity, partitionOf(second), Number(third)), `commit ${name}`);
         return "";
       }
       case "offset": {
@@ -67,54 +71,57 @@ class GroupInterpreter {
     }
   }
 
-  #control(command: string, word: string): string {
-    const { group } = this.#driver;
+  #control(command: string, arg: string): string {
+    const { group } = this.#harness;
     switch (command) {
       case "advance":
-        this.#driver.advance(Number(word), () => this.#take());
+        this.#harness.advance(Number(arg), () => this.#drainEffects());
         return "";
       case "slow":
         this.#isSlow = true;
         return "";
       case "stored":
-        this.#driver.settle(null);
+        this.#harness.completeAppend(null);
         return "";
-      case "refused":
-        this.#driver.settle(codeOf(word));
+      case "fail":
+        this.#harness.completeAppend(codeOf(arg));
         return "";
       case "expire":
-        group.expire(this.#driver.now);
+        group.expire(this.#harness.now);
         return "";
       case "delete":
-        this.#asked.set(this.#driver.ask((ticket) => group.delete(ticket, this.#driver.now)), "delete");
+        this.#requestLabels.set(
+          this.#harness.submit((requestId) => group.delete(requestId, this.#harness.now)),
+          "delete",
+        );
         return "";
       case "state": {
-        const { state, generation, protocol, leader, members } = group.describe(this.#driver.now);
+        const { state, generation, protocol, leader, members } = group.describe(this.#harness.now);
         const listed = members.map(({ memberId, assignment }) => `${memberId} ${formatAssignment(assignment)}`);
         return [`${state}, generation ${generation}, ${protocol || "no protocol"}, leader ${leader}`, ...listed].join(
           "\n",
         );
       }
       case "retention":
-        this.#driver = new GroupHarness({ ...GROUP_SETTINGS, offsetsRetentionMinutes: Number(word) / 60_000 });
-        this.#driver.onAnswer = (ticket, answer) => this.#onAnswer(ticket, answer);
+        this.#harness = new GroupHarness({ ...GROUP_SETTINGS, offsetsRetentionMinutes: Number(arg) / 60_000 });
+        this.#harness.onResponse = (requestId, result) => this.#onResponse(requestId, result);
         return "";
       case "restart":
-        this.#driver.restart();
+        this.#harness.restart();
         return "";
       default:
-        throw new Error(`There is no command ${command}`);
+        throw new Error(`Unknown command ${command}`);
     }
   }
 
   #join(name: string, options: ReadonlyMap<string, string>): string {
-    const named = this.#of(name);
-    named.instanceId = options.get("instance") ?? named.instanceId;
+    const member = this.#member(name);
+    member.instanceId = options.get("instance") ?? member.instanceId;
     const list = (option: string) => options.get(option)?.split(",");
     const number = (option: string) => (options.has(option) ? Number(options.get(option)) : undefined);
-    const ticket = this.#driver.join(name, {
-      memberId: options.get("id") ?? named.memberId,
-      instanceId: named.instanceId,
+    const requestId = this.#harness.join(name, {
+      memberId: options.get("id") ?? member.memberId,
+      instanceId: member.instanceId,
       protocols: list("protocols") ?? ["range"],
       topics: list("topics") ?? ["t"],
       sessionMs: number("session") ?? 10_000,
@@ -123,58 +130,61 @@ class GroupInterpreter {
       requiresKnownMemberId: !options.has("v3"),
       supportsSkippingAssignment: !options.has("v8"),
     });
-    this.#asked.set(ticket, `join ${name}`);
+    this.#requestLabels.set(requestId, `join ${name}`);
     return "";
   }
 
   #sync(name: string, options: ReadonlyMap<string, string>): string {
-    const named = this.#of(name);
+    const named = this.#member(name);
     const assignments = new Map<string, TopicPartition[]>();
     for (const [member, partitions] of options) {
       if (member === "generation") continue;
-      assignments.set(this.#of(member).memberId, partitions.split(",").filter((text) => text !== "").map(partitionOf));
+      assignments.set(
+        this.#member(member).memberId,
+        partitions.split(",").filter((text) => text !== "").map(partitionOf),
+      );
     }
     const generation = Number(options.get("generation") ?? named.generation);
-    this.#asked.set(this.#driver.sync({ ...named, generation }, assignments), `sync ${name}`);
+    this.#requestLabels.set(this.#harness.sync({ ...named, generation }, assignments), `sync ${name}`);
     return "";
   }
 
-  #onAnswer(ticket: number, answer: GroupAnswer): void {
-    const [kind = "", name = ""] = this.#asked.get(ticket)!.split(" ");
-    this.#lines.push(`${kind} ${name}: ${formatAnswer(answer)}`.replace(" : ", ": "));
-    if (answer.kind !== "join") return;
-    if (answer.error === null || answer.error === "member_id_required") this.#of(name).memberId = answer.memberId;
-    if (answer.error === null) this.#of(name).generation = answer.generation;
+  #onResponse(requestId: number, result: GroupResult): void {
+    const [kind = "", name = ""] = this.#requestLabels.get(requestId)!.split(" ");
+    this.#lines.push(`${kind} ${name}: ${formatResult(result)}`.replace(" : ", ": "));
+    if (result.kind !== "join") return;
+    if (result.error === null || result.error === "member_id_required") this.#member(name).memberId = result.memberId;
+    if (result.error === null) this.#member(name).generation = result.generation;
   }
 
-  #take(): void {
-    for (let effects = this.#driver.take(); effects.length > 0; effects = this.#driver.take()) {
+  #drainEffects(): void {
+    for (let effects = this.#harness.drainEffects(); effects.length > 0; effects = this.#harness.drainEffects()) {
       for (const effect of effects) {
         if (effect.kind === "append") this.#lines.push(`append: ${effect.records.map(formatRecord).join("; ")}`);
       }
-      while (!this.#isSlow && this.#driver.pending.size > 0) this.#driver.settle(null);
+      while (!this.#isSlow && this.#harness.pending.size > 0) this.#harness.completeAppend(null);
     }
   }
 
-  #of(name: string): Named {
-    let named = this.#named.get(name);
-    if (named === undefined) {
-      named = { memberId: "", generation: -1, instanceId: null };
-      this.#named.set(name, named);
+  #member(name: string): MemberState {
+    let member = this.#members.get(name);
+    if (member === undefined) {
+      member = { memberId: "", generation: -1, instanceId: null };
+      this.#members.set(name, member);
     }
-    return named;
+    return member;
   }
 }
 
-function leavingOf(named: Named, name: string): { memberId: string; instanceId: string | null } {
-  return named.memberId === "" && named.instanceId === null
+function leavingOf(member: MemberState, name: string): { memberId: string; instanceId: string | null } {
+  return member.memberId === "" && member.instanceId === null
     ? { memberId: name, instanceId: null }
-    : { memberId: named.memberId, instanceId: named.instanceId };
+    : { memberId: member.memberId, instanceId: member.instanceId };
 }
 
-function optionsOf(words: readonly string[]): Map<string, string> {
-  return new Map(words.map((word) => {
-    const [name = "", value = ""] = word.split("=");
+function optionsOf(args: readonly string[]): Map<string, string> {
+  return new Map(args.map((arg) => {
+    const [name = "", value = ""] = arg.split("=");
     return [name, value];
   }));
 }
@@ -185,11 +195,11 @@ function partitionOf(text: string): TopicPartition {
 }
 
 function codeOf(text: string): ErrorCode {
-  if (!Object.hasOwn(ERRORS, text)) throw new Error(`There is no error code ${text}`);
+  if (!Object.hasOwn(ERRORS, text)) throw new Error(`Unknown error code ${text}`);
   return text as ErrorCode;
 }
 
 runScripts("groups", () => {
   const interpreter = new GroupInterpreter();
-  return (command, words) => interpreter.run(command, words);
+  return (command, args) => interpreter.run(command, args);
 });

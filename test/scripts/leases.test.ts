@@ -1,43 +1,47 @@
 import { type ErrorCode, ERRORS } from "../../src/base/errors.ts";
 import type { LeaseChange, LeaseMode } from "../../src/coordinator/group/lease/types.ts";
 import { formatRecord } from "../coordinator/group/group_harness.ts";
-import { LeaseDriver, PLACE, type ToldLease } from "../coordinator/group/lease/lease_harness.ts";
+import { LeaseHarness, PARTITION, type WorkerLease } from "../coordinator/group/lease/lease_harness.ts";
 import { runScripts } from "./run_scripts.ts";
 
 /**
- * `records N` (the partition gets so many more) · `take NAME [share] [max=N] [ms=N] [attempts=N]` · `ack NAME [upTo=N]
- * [offsets=N,N]` · `nack NAME [offsets=N,N] [delay=MS] [dead]` · `extend NAME MS` · `join` (a member of Kafka's protocol) ·
- * `reset N` (somebody sets the position) · `position` · `leases` · `dead` · `advance MS` · `slow` (appends wait for
- * `stored` or `refused CODE`; without it they are stored at once) · `clock MS` (somebody sets it so much further) ·
- * `crash [N]` (N of the appends that wait are there).
- * A name stands for the first lease that it was told last.
+ * Interprets the lease scripts. A worker name stands for the first lease of its latest non-empty response.
+ *
+ * - `records N` appends N records to the partition
+ * - `acquire NAME [share] [max=N] [ms=N] [attempts=N]`, `extend NAME MS`
+ * - `ack NAME [upTo=N] [offsets=N,N]`, `nack NAME [offsets=N,N] [delay=MS] [dead]`
+ * - `join` joins a Kafka protocol member, and `reset N` commits offset N externally
+ * - `committed`, `leases` and `dead` print the committed offset, the leases and the dead letters
+ * - `slow` holds each append until `stored` or `fail CODE`; otherwise appends complete immediately
+ * - `advance MS` passes time, and `clock MS` adjusts only the wall clock
+ * - `crash [N]` restarts the coordinator, keeping the first N in-flight appends
  */
 class LeaseInterpreter {
-  readonly #driver = new LeaseDriver();
-  readonly #told = new Map<string, ToldLease>();
+  readonly #harness = new LeaseHarness();
+  readonly #leases = new Map<string, WorkerLease>();
   #lines: string[] = [];
   #isSlow = false;
 
-  run(command: string, words: readonly string[]): Promise<string> {
+  run(command: string, args: readonly string[]): Promise<string> {
     this.#lines = [];
-    const answer = this.#do(command, words);
-    this.#take();
-    return Promise.resolve([...(answer === "" ? [] : [answer]), ...this.#lines].join("\n"));
+    const output = this.#execute(command, args);
+    this.#drainEffects();
+    return Promise.resolve([...(output === "" ? [] : [output]), ...this.#lines].join("\n"));
   }
 
-  #do(command: string, [name = "", ...words]: readonly string[]): string {
-    const options = new Map(words.map((word) => word.split("=", 2) as [string, string | undefined]));
+  #execute(command: string, [name = "", ...args]: readonly string[]): string {
+    const options = new Map(args.map((arg) => arg.split("=", 2) as [string, string | undefined]));
     const number = (option: string, otherwise: number) => Number(options.get(option) ?? otherwise);
     const offsets = options.get("offsets")?.split(",").map(Number);
     switch (command) {
       case "records":
-        this.#driver.end += Number(name);
+        this.#harness.end += Number(name);
         return "";
-      case "take": {
+      case "acquire": {
         const mode: LeaseMode = options.has("share") ? "share" : "ordered";
         const attemptsMax = options.has("attempts") ? number("attempts", 0) : null;
         const terms = { mode, leaseMs: number("ms", 30_000), attemptsMax };
-        this.#driver.take(terms, number("max", 100), (leases) => this.#onTaken(name, leases));
+        this.#harness.acquire(terms, number("max", 100), (leases) => this.#onAcquired(name, leases));
         return "";
       }
       case "ack": {
@@ -49,85 +53,85 @@ class LeaseInterpreter {
         return this.#change(name, { kind: "nack", claim: this.#claimOf(name), offsets, ...change });
       }
       case "extend":
-        return this.#change(name, { kind: "extend", claim: this.#claimOf(name), ms: Number(words[0]) });
+        return this.#change(name, { kind: "extend", claim: this.#claimOf(name), ms: Number(args[0]) });
       default:
-        return this.#look(command, name);
+        return this.#control(command, name);
     }
   }
 
-  #look(command: string, word: string): string {
-    const { groups } = this.#driver;
+  #control(command: string, arg: string): string {
+    const { groups } = this.#harness;
     const { group, now } = groups;
     switch (command) {
       case "join":
         groups.join("member", { memberId: "", requiresKnownMemberId: false });
         return "";
       case "reset":
-        groups.commit({ memberId: "", generation: -1 }, PLACE, Number(word));
+        groups.commit({ memberId: "", generation: -1 }, PARTITION, Number(arg));
         return "";
-      case "position":
-        return String(group.offsets.get(PLACE.topic, PLACE.partition)?.offset ?? "none");
+      case "committed":
+        return String(group.offsets.get(PARTITION.topic, PARTITION.partition)?.offset ?? "none");
       case "leases":
         return group.leases.describe(now).map(({ generation, first, last, attempt, state }) =>
           `lease ${generation}: ${first} to ${last}, attempt ${attempt}, ${state}`
         ).join("\n");
       case "dead":
-        return this.#driver.dead.join(", ");
+        return this.#harness.dead.join(", ");
       case "advance":
-        groups.advance(Number(word), () => this.#take());
+        groups.advance(Number(arg), () => this.#drainEffects());
         return "";
       case "slow":
         this.#isSlow = true;
         return "";
       case "stored":
-        groups.settle(null);
+        groups.completeAppend(null);
         return "";
-      case "refused":
-        if (!Object.hasOwn(ERRORS, word)) throw new Error(`There is no error code ${word}`);
-        groups.settle(word as ErrorCode);
+      case "fail":
+        if (!Object.hasOwn(ERRORS, arg)) throw new Error(`Unknown error code ${arg}`);
+        groups.completeAppend(arg as ErrorCode);
         return "";
       case "clock":
-        groups.clockSetMs += Number(word);
+        groups.clockOffsetMs += Number(arg);
         return "";
       case "crash":
-        this.#driver.restart(Number(word));
+        this.#harness.restart(Number(arg));
         return "";
       default:
-        throw new Error(`There is no command ${command}`);
+        throw new Error(`Unknown command ${command}`);
     }
   }
 
   #change(name: string, change: LeaseChange): string {
-    this.#driver.change(change, ({ error }) => this.#lines.push(`${change.kind} ${name}: ${error ?? "done"}`));
+    this.#harness.change(change, ({ error }) => this.#lines.push(`${change.kind} ${name}: ${error ?? "done"}`));
     return "";
   }
 
-  #onTaken(name: string, leases: readonly ToldLease[] | ErrorCode): void {
+  #onAcquired(name: string, leases: readonly WorkerLease[] | ErrorCode): void {
     if (typeof leases === "string") return void this.#lines.push(`${name}: ${leases}`);
     if (leases.length === 0) this.#lines.push(`${name}: nothing`);
-    else this.#told.set(name, leases[0]!);
+    else this.#leases.set(name, leases[0]!);
     for (const { claim, offsets, attempt } of leases) {
       this.#lines.push(`${name}: lease ${claim.generation} with ${offsets.join(", ")}, attempt ${attempt}`);
     }
   }
 
   #claimOf(name: string) {
-    return this.#told.get(name)?.claim ?? null;
+    return this.#leases.get(name)?.claim ?? null;
   }
 
-  #take(): void {
-    const { groups } = this.#driver;
-    for (let effects = groups.take(); effects.length > 0; effects = groups.take()) {
+  #drainEffects(): void {
+    const { groups } = this.#harness;
+    for (let effects = groups.drainEffects(); effects.length > 0; effects = groups.drainEffects()) {
       for (const effect of effects) {
         if (effect.kind === "append") this.#lines.push(`append: ${effect.records.map(formatRecord).join("; ")}`);
-        else if (effect.answer.kind === "join") this.#lines.push(`join: ${effect.answer.error ?? "joined"}`);
+        else if (effect.result.kind === "join") this.#lines.push(`join: ${effect.result.error ?? "joined"}`);
       }
-      while (!this.#isSlow && groups.pending.size > 0) groups.settle(null);
+      while (!this.#isSlow && groups.pending.size > 0) groups.completeAppend(null);
     }
   }
 }
 
 runScripts("leases", () => {
   const interpreter = new LeaseInterpreter();
-  return (command, words) => interpreter.run(command, words);
+  return (command, args) => interpreter.run(command, args);
 });

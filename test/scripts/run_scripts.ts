@@ -1,14 +1,15 @@
 /**
- * Scenario scripts: a file is a list of blocks, each a command, `----` and the exact output. One behaviour a file, named
- * after it. With `SENTINEL_REWRITE=1` the files are written anew with what was answered: review the difference.
+ * Runs data-driven test scripts. A script is a list of blocks, each with a command, `----` and the exact expected
+ * output. Each file covers one behavior and is named after it. `SENTINEL_REWRITE=1` rewrites the files with the actual
+ * output; review the diff.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { test } from "node:test";
 
-/** Answers one command, its words split at spaces. What it throws is printed as output. */
-export type Interpreter = (command: string, words: readonly string[]) => Promise<string>;
+/** Executes one command, with its arguments split at spaces. A thrown error becomes the output. */
+export type Interpreter = (command: string, args: readonly string[]) => Promise<string>;
 
 interface Block {
   readonly comments: readonly string[];
@@ -16,7 +17,7 @@ interface Block {
   readonly output: string;
 }
 
-/** One test for each `.txt` file of a folder, named from this one; `open` makes a fresh interpreter. */
+/** Defines one test per `.txt` file in `folder`, relative to this module. `open` creates a new interpreter. */
 export function runScripts(folder: string, open: () => Interpreter): void {
   const directory = new URL(`${folder}/`, import.meta.url);
   for (const name of readdirSync(directory).filter((file) => file.endsWith(".txt")).sort()) {
@@ -30,19 +31,19 @@ export function runScripts(folder: string, open: () => Interpreter): void {
   }
 }
 
-/** The script with the outputs that the interpreter gives. */
+/** Runs a script and returns it with the interpreter's actual outputs. */
 export async function playScript(text: string, interpreter: Interpreter): Promise<string> {
-  const answered: Block[] = [];
+  const executed: Block[] = [];
   for (const block of parseScript(text)) {
-    answered.push({ ...block, output: await responseOf(interpreter, block.command) });
+    executed.push({ ...block, output: await responseOf(interpreter, block.command) });
   }
-  return formatScript(answered);
+  return formatScript(executed);
 }
 
 async function responseOf(interpreter: Interpreter, command: string): Promise<string> {
-  const [first = "", ...words] = command.split(" ");
+  const [first = "", ...args] = command.split(" ");
   try {
-    return await interpreter(first, words);
+    return await interpreter(first, args);
   } catch (thrown) {
     if (!(thrown instanceof Error)) throw thrown;
     const code = "code" in thrown ? ` ${String(thrown.code)}` : "";

@@ -1,4 +1,4 @@
-/** The first `count` values of partition 0 of `orders`, by each kind of client. */
+/** Readers that consume the first `count` values of `orders` partition 0, one per client library. */
 import { execFile } from "node:child_process";
 import process from "node:process";
 import { promisify } from "node:util";
@@ -28,7 +28,7 @@ export const kafkaOf = ({ binary }: BrokerProcess): Kafka =>
 
 export const kcatProgram = () => debianProgram(cacheDirectory(), "kcat", ["kcat", "librdkafka1", "libyajl2"]);
 
-/** `from`: as kcat's `-o`. */
+/** `from` is passed to kcat's `-o`. */
 export function readByKcat({ binary }: BrokerProcess, count: number, from = "beginning"): Promise<string[]> {
   const { command, env } = kcatProgram();
   const args = `-b ${binary} -C -t orders -p 0 -o ${from} -c ${count} -e -q -X check.crcs=true`;
@@ -41,7 +41,7 @@ const readByJava: Reader = ({ binary }, count) => {
   return run("java", ["-cp", kafkaClassPath(cacheDirectory()), main, ...args.split(" ")]);
 };
 
-/** The clients of other languages. It installs and builds them, which may take minutes. */
+/** Installs and builds the non-JavaScript clients, which can take minutes. */
 export function installReaders(): Record<string, Reader> {
   const readers: Record<string, Reader> = { java: readByJava };
   const add = (name: string, command: string, args: string[], env = process.env): void => {

@@ -1,4 +1,4 @@
-/** A real S3 store: SeaweedFS from conda-forge, in one process on this machine. */
+/** A real S3-compatible store: SeaweedFS from conda-forge, running as one local process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
@@ -16,7 +16,7 @@ import { install } from "../interop/suite.mjs";
 const PARTS = ["s3", "master", "volume", "filer"];
 const KEYS = { AWS_ACCESS_KEY_ID: "sentinel", AWS_SECRET_ACCESS_KEY: "not-a-secret" };
 
-/** The program, installed below `cache`. Throws `CannotRun` where it cannot be had. */
+/** Installs SeaweedFS under `cache` and returns the executable's path. Throws `CannotRun` if it is unavailable. */
 export function installSeaweed(cache: string): string {
   const version = "4.18";
   const root = join(cache, `seaweedfs-${version}`);
@@ -28,7 +28,7 @@ export function installSeaweed(cache: string): string {
 }
 
 export class Seaweed implements AsyncDisposable {
-  /** What a broker needs to reach it. It has one bucket, `logs`. */
+  /** The environment variables that a broker needs to connect. The store has one bucket, `logs`. */
   readonly environment: typeof KEYS & { readonly AWS_ENDPOINT_URL: string };
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
@@ -37,7 +37,7 @@ export class Seaweed implements AsyncDisposable {
     this.environment = { ...KEYS, AWS_ENDPOINT_URL: `http://127.0.0.1:${ports[0]}` };
     this.#child = child;
     this.#ended = once(child, "exit").then(() => {
-      // No option says where these should be.
+      // The location of these sockets is not configurable.
       for (const [at, part] of PARTS.entries()) {
         rmSync(`/tmp/seaweedfs-${part}-grpc-${ports[at]! + 2}.sock`, { force: true });
       }
@@ -56,7 +56,7 @@ export class Seaweed implements AsyncDisposable {
       ]),
     ];
     const log = openSync(join(directory, "log"), "w");
-    // Writes would wait 15 s for six more volumes.
+    // Otherwise, writes would wait 15 s while six more volumes are created.
     const env = { ...process.env, ...KEYS, WEED_MASTER_VOLUME_GROWTH_COPY_1: "1" };
     const child = spawn(program, args, { cwd: directory, env, stdio: ["ignore", log, log] });
     const store = new Seaweed(child, ports);
@@ -66,18 +66,18 @@ export class Seaweed implements AsyncDisposable {
         await store.bucket("first").put("object", sourceOf(new Uint8Array(10_000)), 10_000);
         return store;
       } catch {
-        // Its parts come one after another.
+        // The SeaweedFS components start one after another, so retry.
       }
     }
     await store[Symbol.asyncDispose]();
-    throw new Error(`SeaweedFS does not start: ${readFileSync(join(directory, "log"), "utf8").slice(-2_000)}`);
+    throw new Error(`SeaweedFS failed to start: ${readFileSync(join(directory, "log"), "utf8").slice(-2_000)}`);
   }
 
   bucket(prefix: string): S3ObjectStore {
     return new S3ObjectStore(`s3://logs/${prefix}`, this.environment);
   }
 
-  /** A signed request, by no code of ours. */
+  /** Sends a signed request with an independent S3 client. */
   fetch(path: string, init: RequestInit = {}): Promise<Response> {
     const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_ENDPOINT_URL } =
       this.environment;

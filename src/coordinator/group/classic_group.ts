@@ -1,7 +1,7 @@
 /**
- * A classic consumer group as a pure machine: requests, time and the outcome of appends come in, answers and records to
- * append go out (`take`). Semantics are Kafka's (GroupMetadataManager.java, classicGroup…); what is durable is decided
- * here: an assignment or a position is answered only after its record has come back from the log.
+ * A classic consumer group as a pure state machine. Its inputs are requests, time and append results; its outputs
+ * (`drainEffects`) are responses and records to append. The semantics follow Kafka's GroupMetadataManager.java
+ * (classicGroup…). An assignment or an offset commit is acknowledged only after its record is committed to the log.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
@@ -43,14 +43,14 @@ import { InvalidRecords } from "./invalid_records.ts";
 import { GroupMembership } from "./membership.ts";
 import { GroupRebalance } from "./rebalance.ts";
 
-/** What all groups of a machine have together. */
+/** Totals over all groups of one coordinator shard. */
 export type GroupTotals = OffsetTotals & LeaseTotals;
 
 export function emptyTotals(): GroupTotals {
-  return { positions: 0, groupsOf: new Map(), leasedRecords: 0 };
+  return { committedOffsets: 0, groupsByTopic: new Map(), leasedRecords: 0 };
 }
 
-/** Which topic a position is of; its id is null where it was not stored. */
+/** The topic of a committed offset. `topicId` is null if the record does not include it. */
 export interface GroupOffset {
   readonly topic: string;
   readonly topicId: string | null;
@@ -63,7 +63,7 @@ export class ClassicGroup {
   /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
   readonly invalidRecords = new InvalidRecords();
   readonly #settings: GroupSettings;
-  readonly #outbox = new GroupEffects();
+  readonly #effects = new GroupEffects();
   readonly #rebalance: GroupRebalance;
   readonly #membership: GroupMembership;
   #isDeleted = false;
@@ -71,10 +71,10 @@ export class ClassicGroup {
   constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
     this.groupId = groupId;
     this.offsets = new GroupOffsets(groupId, totals);
-    this.leases = new GroupLeases(groupId, this.#outbox, this.offsets, totals);
+    this.leases = new GroupLeases(groupId, this.#effects, this.offsets, totals);
     this.#settings = settings;
-    this.#rebalance = new GroupRebalance(groupId, settings, this.#outbox);
-    this.#membership = new GroupMembership(settings, this.#outbox, this.#rebalance);
+    this.#rebalance = new GroupRebalance(groupId, settings, this.#effects);
+    this.#membership = new GroupMembership(settings, this.#effects, this.#rebalance);
   }
 
   get state(): GroupState {
@@ -89,34 +89,34 @@ export class ClassicGroup {
     return this.#rebalance.protocolType ?? "";
   }
 
-  /** When `tick` is to be called, by the monotonic clock; Infinity: never. */
+  /** When `tick` must next be called, on the monotonic clock, or Infinity if no timer is due. */
   get deadlineMs(): number {
     return this.#rebalance.deadlineMs;
   }
 
-  /** Deleted, or never stored: nothing is lost when it is forgotten. */
-  get isVacant(): boolean {
-    if (this.#outbox.writesInFlight > 0) return false;
+  /** Whether the group was deleted or never stored, so that it can be dropped from memory. */
+  get isRemovable(): boolean {
+    if (this.#effects.writesInFlight > 0) return false;
     if (this.#isDeleted) return true;
-    const { roster, state, generation, isStored } = this.#rebalance;
-    const isUnused = state === "Empty" && generation === 0 && !isStored && roster.pending.size === 0;
+    const { memberTable, state, generation, isStored } = this.#rebalance;
+    const isUnused = state === "Empty" && generation === 0 && !isStored && memberTable.pending.size === 0;
     return isUnused && this.offsets.isEmpty && this.leases.isEmpty && this.invalidRecords.isEmpty;
   }
 
-  /** What is to be done, once. */
-  take(): readonly GroupEffect[] {
-    return this.#outbox.take();
+  /** Returns and clears the pending effects. */
+  drainEffects(): readonly GroupEffect[] {
+    return this.#effects.drain();
   }
 
   appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
-    this.#outbox.appended(write, failure, now);
+    this.#effects.appended(write, failure, now);
   }
 
   tick(now: Now): void {
     this.#rebalance.tick(now);
   }
 
-  /** What the log says, record after record, before anything is asked. */
+  /** Replays one record from the log. All records are replayed before the first request. */
   restore(record: GroupRecord, now: Now): void {
     this.invalidRecords.supersede([record]);
     if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
@@ -143,112 +143,121 @@ export class ClassicGroup {
       `${tombstone.type === "offset" ? commit : ""}the group is deleted`;
   }
 
-  /** Everything was restored. Members could not be heard until now: their sessions begin anew. */
-  begin(now: Now): void {
-    for (const member of this.#rebalance.roster.members.values()) this.#rebalance.touch(member, now);
+  /**
+   * Called after the replay. Restarts all session timers, because members could not send heartbeats during the load.
+   */
+  onLoaded(now: Now): void {
+    for (const member of this.#rebalance.memberTable.members.values()) this.#rebalance.renewSession(member, now);
   }
 
   // -- Members ------------------------------------------------------------------------------------------------------
 
-  join(request: JoinRequest, ticket: RequestId, now: Now): void {
+  join(request: JoinRequest, requestId: RequestId, now: Now): void {
     if (this.leases.isHeld(now)) {
-      return this.#outbox.reply(ticket, joinFailure("inconsistent_group_protocol", request.memberId));
+      return this.#effects.reply(requestId, joinFailure("inconsistent_group_protocol", request.memberId));
     }
-    this.#membership.join(request, ticket, now);
+    this.#membership.join(request, requestId, now);
   }
 
-  sync(request: SyncRequest, ticket: RequestId, now: Now): void {
-    this.#membership.sync(request, ticket, now);
+  sync(request: SyncRequest, requestId: RequestId, now: Now): void {
+    this.#membership.sync(request, requestId, now);
   }
 
-  /** The error that a heartbeat is answered with, or null. */
-  heartbeat(claim: MemberIdentity, now: Now): ErrorCode | null {
-    return this.#membership.heartbeat(claim, now);
+  /** Returns the error code for the Heartbeat response, or null. */
+  heartbeat(identity: MemberIdentity, now: Now): ErrorCode | null {
+    return this.#membership.heartbeat(identity, now);
   }
 
-  /** Each member's outcome, in the order given. A static one may leave by its instance id alone (KIP-345). */
+  /** Returns one result per member, in request order. A static member can leave by instance id alone (KIP-345). */
   leave(members: readonly LeavingMember[], now: Now): LeaveOutcome[] {
     return this.#membership.leave(members, now);
   }
 
-  /** Why no lease can be given out or acknowledged, or null: a group is used through one protocol at a time. */
-  leaseFault(): ErrorCode | null {
+  /**
+   * Returns why leases cannot be acquired or acknowledged, or null. A group uses either members or leases, never both.
+   */
+  validateLeaseRequest(): ErrorCode | null {
     if (this.state === "Dead" || this.leases.isSuspended || !this.invalidRecords.isEmpty) {
       return "coordinator_unavailable";
     }
     return this.state === "Empty" ? null : "inconsistent_group_protocol";
   }
 
-  /** Answers a request that this group does not take now. */
-  refuse(ticket: RequestId, error: ErrorCode): void {
-    this.#outbox.reply(ticket, done(error));
+  /** Fails a request with `error`. */
+  reject(requestId: RequestId, error: ErrorCode): void {
+    this.#effects.reply(requestId, done(error));
   }
 
-  // -- Positions ----------------------------------------------------------------------------------------------------
+  // -- Offsets ------------------------------------------------------------------------------------------------------
 
-  /** Why this commit is not taken, or null (ClassicGroup.validateOffsetCommit). */
-  commitFault(claim: MemberIdentity, now: Now): ErrorCode | null {
-    const { memberId, instanceId, generation } = claim;
+  /** Returns the error for an invalid offset commit, or null (ClassicGroup.validateOffsetCommit). */
+  validateOffsetCommit(identity: MemberIdentity, now: Now): ErrorCode | null {
+    const { memberId, instanceId, generation } = identity;
     if (this.state === "Dead") return "coordinator_unavailable";
     if (this.leases.isHeld(now)) return "unknown_member";
     if (generation < 0 && this.state === "Empty") return null;
     if (generation < 0 && memberId === "" && instanceId === null) return "unknown_member";
-    const fault = this.#rebalance.roster.claimFault(memberId, instanceId);
-    if (fault !== null) return fault;
+    const error = this.#rebalance.memberTable.validateMember(memberId, instanceId);
+    if (error !== null) return error;
     if (generation !== this.generation) return "illegal_generation";
     return this.state === "CompletingRebalance" ? "rebalance_in_progress" : null;
   }
 
-  commit(request: CommitRequest, ticket: RequestId, now: Now): void {
-    const fault = this.commitFault(request, now);
-    if (fault !== null) return this.#outbox.reply(ticket, done(fault));
-    const member = this.#rebalance.roster.members.get(request.memberId);
-    if (member !== undefined) this.#rebalance.touch(member, now);
+  commit(request: CommitRequest, requestId: RequestId, now: Now): void {
+    const error = this.validateOffsetCommit(request, now);
+    if (error !== null) return this.#effects.reply(requestId, done(error));
+    const member = this.#rebalance.memberTable.members.get(request.memberId);
+    if (member !== undefined) this.#rebalance.renewSession(member, now);
     const { offsets } = request;
-    if (offsets.length === 0) return this.#outbox.reply(ticket, done(null));
-    this.offsets.begin(offsets);
+    if (offsets.length === 0) return this.#effects.reply(requestId, done(null));
+    this.offsets.beginCommit(offsets);
     const leases = this.leases.reset(offsets);
-    this.#outbox.append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], (failure) => {
-      this.offsets.settle(offsets, failure === null);
+    this.#effects.append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], (failure) => {
+      this.offsets.completeCommit(offsets, failure === null);
       leases.settle(failure === null);
-      this.#outbox.reply(ticket, done(failure));
+      this.#effects.reply(requestId, done(failure));
     });
   }
 
-  /** Whether a member or a worker reads this topic: its positions are not to be deleted then. Not known counts as yes. */
+  /**
+   * Whether a member or a worker consumes this topic, in which case its offsets must not be deleted. Returns true if
+   * the members' subscriptions cannot be parsed.
+   */
   isSubscribedTo(topic: string, now: Now): boolean {
     if (this.leases.isHeld(now, topic)) return true;
     const topics = this.#subscribedTopics();
-    return topics === null ? this.#rebalance.roster.size > 0 : topics.has(topic);
+    return topics === null ? this.#rebalance.memberTable.size > 0 : topics.has(topic);
   }
 
-  /** Deletes positions; which may go is decided before (`isSubscribedTo`). */
-  deleteOffsets(partitions: readonly TopicPartition[], ticket: RequestId): void {
-    this.#appendTombstones(partitions, (failure) => this.#outbox.reply(ticket, done(failure)));
+  /** Deletes committed offsets. The caller must check `isSubscribedTo` first. */
+  deleteOffsets(partitions: readonly TopicPartition[], requestId: RequestId): void {
+    this.#appendTombstones(partitions, (failure) => this.#effects.reply(requestId, done(failure)));
   }
 
-  /** Forgets the positions of topics that are gone. */
-  forgetGone(isGone: (position: GroupOffset) => boolean): void {
-    this.#forget(
+  /** Removes the committed offsets of deleted topics. */
+  removeDeletedTopicOffsets(isTopicDeleted: (offset: GroupOffset) => boolean): void {
+    this.#removeOffsets(
       this.offsets.partitions().filter(({ topic, partition }) =>
-        isGone({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
+        isTopicDeleted({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
       ),
     );
   }
 
-  /** The same of a topic that was just deleted. */
-  forgetTopic(topic: string): void {
-    this.#forget(this.offsets.partitionsOf(topic));
+  /** Removes the committed offsets of a topic that was just deleted. */
+  onTopicDeleted(topic: string): void {
+    this.#removeOffsets(this.offsets.partitionsOf(topic));
   }
 
-  /** Deletes the group with all its positions, if it has no members. */
-  delete(ticket: RequestId, now: Now): void {
-    if (this.state === "Dead") return this.#outbox.reply(ticket, done("unknown_group"));
-    if (this.state !== "Empty" || this.leases.isHeld(now)) return this.#outbox.reply(ticket, done("group_not_empty"));
-    this.#end(now, (failure) => this.#outbox.reply(ticket, done(failure)));
+  /** Deletes the group and its committed offsets. Fails if it has members or active leases. */
+  delete(requestId: RequestId, now: Now): void {
+    if (this.state === "Dead") return this.#effects.reply(requestId, done("unknown_group"));
+    if (this.state !== "Empty" || this.leases.isHeld(now)) {
+      return this.#effects.reply(requestId, done("group_not_empty"));
+    }
+    this.#deleteGroup(now, (failure) => this.#effects.reply(requestId, done(failure)));
   }
 
-  /** Deletes what its time has made worthless: positions, and the group when nothing of it is left (KIP-211). */
+  /** Deletes expired offsets, and deletes the group once it is empty and has no offsets left (KIP-211). */
   expire(now: Now): void {
     if (this.state === "Dead" || !this.invalidRecords.isEmpty) return;
     const expired = this.offsets.expired(
@@ -261,13 +270,14 @@ export class ClassicGroup {
         return this.state === "Stable" && !this.isSubscribedTo(topic, now) ? committed.commitTimestampMs : null;
       },
     );
-    const isEnd = this.state === "Empty" && !this.leases.isHeld(now) && this.#rebalance.roster.pending.size === 0 &&
-      this.#outbox.writesInFlight === 0 && expired.length === this.offsets.count;
-    if (isEnd) this.#end(now, () => {});
+    const shouldDelete = this.state === "Empty" && !this.leases.isHeld(now) &&
+      this.#rebalance.memberTable.pending.size === 0 &&
+      this.#effects.writesInFlight === 0 && expired.length === this.offsets.count;
+    if (shouldDelete) this.#deleteGroup(now, () => {});
     else if (expired.length > 0) this.#appendTombstones(expired, () => {});
   }
 
-  // -- For people ---------------------------------------------------------------------------------------------------
+  // -- Listing and describing ---------------------------------------------------------------------------------------
 
   listing(now: Now): GroupListing {
     if (!this.leases.isHeld(now)) return { groupId: this.groupId, protocolType: this.protocolType, state: this.state };
@@ -278,9 +288,9 @@ export class ClassicGroup {
     const leases = this.leases.describe(now);
     const held = this.leases.heldPartitions(now);
     if (held.length > 0) return { ...this.listing(now), ...leasesAsMember(held), generation: this.generation, leases };
-    const { roster, protocolName } = this.#rebalance;
+    const { memberTable, protocolName } = this.#rebalance;
     const isStable = this.state === "Stable";
-    const members = [...roster.members.values()].map((member): MemberDescription => {
+    const members = [...memberTable.members.values()].map((member): MemberDescription => {
       const stored = storedMember(member, protocolName, isStable ? member.assignment : NO_BYTES);
       const partitions = this.protocolType === CONSUMER_PROTOCOL_TYPE ? readAssignment(stored.assignment) ?? [] : [];
       return { ...stored, subscription: isStable ? stored.subscription : NO_BYTES, partitions };
@@ -291,7 +301,7 @@ export class ClassicGroup {
       generation: this.generation,
       protocolType: this.protocolType,
       protocol: isStable ? protocolName ?? "" : "",
-      leader: roster.leaderId,
+      leader: memberTable.leaderId,
       members,
       leases,
     };
@@ -302,18 +312,20 @@ export class ClassicGroup {
     this.leases.assertInvariants();
   }
 
-  /** Answers all that waits, at the end of this coordinator's time. */
-  endWaits(error: ErrorCode): void {
-    for (const member of this.#rebalance.roster.members.values()) this.#rebalance.endWaits(member, error);
+  /** Fails all pending JoinGroup and SyncGroup requests. Called when the coordinator stops. */
+  failPendingRequests(error: ErrorCode): void {
+    for (const member of this.#rebalance.memberTable.members.values()) {
+      this.#rebalance.failPendingRequests(member, error);
+    }
   }
 
   // -- Records ------------------------------------------------------------------------------------------------------
 
   /**
-   * Forgets positions that nobody can use any more. At once, since the next topic of that name must not be read from
-   * there; those that are under way when their records have come.
+   * Removes the offsets of a deleted topic from memory immediately, so that a new topic with the same name does not
+   * inherit them. In-flight commits are removed when the tombstones are committed.
    */
-  #forget(partitions: readonly TopicPartition[]): void {
+  #removeOffsets(partitions: readonly TopicPartition[]): void {
     if (partitions.length === 0) return;
     for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
     const leases = this.leases.reset(partitions);
@@ -322,10 +334,10 @@ export class ClassicGroup {
   }
 
   #subscribedTopics(): ReadonlySet<string> | null {
-    const { roster, protocolName, protocolType } = this.#rebalance;
+    const { memberTable, protocolName, protocolType } = this.#rebalance;
     if (protocolType !== CONSUMER_PROTOCOL_TYPE) return null;
     const topics = new Set<string>();
-    for (const member of roster.members.values()) {
+    for (const member of memberTable.members.values()) {
       const subscribed = readSubscription(metadataOf(member, protocolName ?? member.protocols[0]?.name ?? null));
       if (subscribed === null) return null;
       for (const topic of subscribed) topics.add(topic);
@@ -339,27 +351,29 @@ export class ClassicGroup {
 
   #appendTombstones(
     partitions: readonly TopicPartition[],
-    then: (failure: ErrorCode | null) => void,
+    onComplete: (failure: ErrorCode | null) => void,
     leases: LeasesReset = this.leases.reset(partitions),
   ): void {
-    if (partitions.length === 0) return then(null);
+    if (partitions.length === 0) return onComplete(null);
     const records = partitions.map((each): GroupRecord => ({
       type: "offset",
       group: this.groupId,
       ...each,
       value: null,
     }));
-    this.#outbox.append([...records, ...leases.records], (failure) => {
+    this.#effects.append([...records, ...leases.records], (failure) => {
       leases.settle(failure === null);
       if (failure === null) {
         for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
       }
-      then(failure);
+      onComplete(failure);
     });
   }
 
-  /** Deletes the group. Until its tombstones are stored nobody can join it; if they are not, it is as before. */
-  #end(now: Now, then: (failure: ErrorCode | null) => void): void {
+  /**
+   * Deletes the group. It rejects joins while the tombstones are in flight, and returns to Empty if the write fails.
+   */
+  #deleteGroup(now: Now, onComplete: (failure: ErrorCode | null) => void): void {
     const partitions = this.offsets.partitions();
     const records = partitions.map((each): GroupRecord => ({
       type: "offset",
@@ -368,23 +382,26 @@ export class ClassicGroup {
       value: null,
     }));
     const leases = this.leases.reset(this.leases.partitions());
-    const end: GroupRecord = { type: "group", group: this.groupId, value: null };
-    this.#rebalance.roster.pending.clear();
-    this.#rebalance.enter("Dead", now);
-    this.#outbox.append([...records, ...leases.records, ...this.invalidRecords.tombstones, end], (failure, later) => {
-      leases.settle(failure === null);
-      if (failure === null) {
-        for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
-        this.#isDeleted = true;
-      } else this.#rebalance.enter("Empty", later);
-      then(failure);
-    });
+    const groupTombstone: GroupRecord = { type: "group", group: this.groupId, value: null };
+    this.#rebalance.memberTable.pending.clear();
+    this.#rebalance.transitionTo("Dead", now);
+    this.#effects.append(
+      [...records, ...leases.records, ...this.invalidRecords.tombstones, groupTombstone],
+      (failure, later) => {
+        leases.settle(failure === null);
+        if (failure === null) {
+          for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
+          this.#isDeleted = true;
+        } else this.#rebalance.transitionTo("Empty", later);
+        onComplete(failure);
+      },
+    );
   }
 }
 
 /**
- * How Kafka's tools see workers with leases: one member that has their partitions. So they show where the group stands,
- * and neither reset nor delete it meanwhile.
+ * Presents all lease workers to Kafka's tools as one member that owns their partitions. The tools then show the group's
+ * progress, and do not reset or delete the group while it is in use.
  */
 function leasesAsMember(
   partitions: readonly TopicPartition[],

@@ -1,7 +1,7 @@
 /**
- * The consumer protocol: what members of a group of protocol type `consumer` say to each other through the broker. To the
- * broker it is opaque but for three uses: which topics a group reads (their positions do not expire), who has which
- * partition (for people), and members that speak native frames.
+ * The consumer protocol: the subscriptions and assignments that members of a `consumer` group exchange through the
+ * broker. The broker treats them as opaque, except to find the subscribed topics (whose offsets do not expire), to
+ * describe assignments, and to serve members that use the native protocol.
  */
 import type { PartitionId } from "../../base/ids.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
@@ -12,7 +12,7 @@ import type { TopicPartition } from "./types.ts";
 export const CONSUMER_PROTOCOL_TYPE = "consumer";
 
 const VERSION_BYTES = 2;
-/** Every reader knows it, and later versions only add fields behind. */
+/** Every client can read version 0, and later versions only append fields. */
 const WRITTEN_VERSION = 0;
 /**
  * Like Kafka, read only the fields of version 0, whatever version is declared. Some clients (@platformatic/kafka)
@@ -20,7 +20,7 @@ const WRITTEN_VERSION = 0;
  */
 const READ_VERSION = 0;
 
-/** The topics of a subscription, or null when it cannot be read. */
+/** Returns the topics of a subscription, or null if it is malformed. */
 export function readSubscription(metadata: Uint8Array): readonly string[] | null {
   if (!hasVersion(metadata)) return null;
   const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), READ_VERSION);
@@ -31,7 +31,7 @@ export function writeSubscription(topics: readonly string[]): Uint8Array {
   return consumerProtocolSubscription.encodeVersioned({ topics: [...topics] }, WRITTEN_VERSION);
 }
 
-/** The partitions of an assignment, or null when it cannot be read. No bytes at all assign nothing. */
+/** Returns the partitions of an assignment, or null if it is malformed. An empty buffer is an empty assignment. */
 export function readAssignment(assignment: Uint8Array): readonly TopicPartition[] | null {
   if (assignment.length === 0) return [];
   if (!hasVersion(assignment)) return null;

@@ -1,11 +1,11 @@
 /**
- * The groups that this node coordinates: those of the partitions of `__consumer_offsets` that it leads.
+ * Coordinates the groups of the `__consumer_offsets` partitions that this node leads.
  *
- * - Records are Kafka's in Kafka's versions and its tools read them; a group's partition is Kafka's hash of its id. A
- *   partition is read in the background, requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile, and an invalid record
- *   affects only its own group (see `Group.restoreInvalid`).
- * - The topic is made when a group is first asked for, compacted, with 8 partitions (Kafka: 50): one sync serves all
- *   that waits in one partition, so that on one node fewer are faster.
+ * - The record formats and the hash from group id to partition are Kafka's, so Kafka's tools can read the topic. A
+ *   partition loads in the background, and requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile. An invalid record
+ *   affects only its own group (see `ClassicGroup.restoreInvalid`).
+ * - The compacted topic is created by the first group request, with 8 partitions (Kafka: 50). One fsync covers all
+ *   pending writes of a partition, so fewer partitions are faster on a single node.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -28,26 +28,26 @@ export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupStateMachin
 
 const FORMAT: InternalFormat<GroupRecord> = {
   encode: (record) => ({ ...encodeGroupRecord(record), headers: [] }),
-  decode: ({ key, value }) => key === null ? { fault: "A record without a key" } : decodeGroupRecord(key, value),
+  decode: ({ key, value }) => key === null ? { fault: "The record has no key" } : decodeGroupRecord(key, value),
 };
 
 export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupStateMachine> {
   #isStopping = false;
 
   constructor(options: GroupCoordinatorOptions) {
-    const make = (log: InternalLog<GroupRecord>): GroupStateMachine => {
+    const createStateMachine = (log: InternalLog<GroupRecord>): GroupStateMachine => {
       const machine = new GroupStateMachine(log, { ...options, isFull: () => this.#isFull() });
       if (this.#isStopping) machine.stop();
       return machine;
     };
-    super({ ...options, topic: OFFSETS_TOPIC, config: OFFSETS_TOPIC_CONFIG, format: FORMAT, make });
+    super({ ...options, topic: OFFSETS_TOPIC, config: OFFSETS_TOPIC_CONFIG, format: FORMAT, createStateMachine });
   }
 
-  /** What all groups here have together. */
-  get totals(): Pick<GroupTotals, "positions" | "leasedRecords"> {
-    const totals = { positions: 0, leasedRecords: 0 };
+  /** Totals over all groups that this node coordinates. */
+  get totals(): Pick<GroupTotals, "committedOffsets" | "leasedRecords"> {
+    const totals = { committedOffsets: 0, leasedRecords: 0 };
     for (const machine of this.machines()) {
-      totals.positions += machine.totals.positions;
+      totals.committedOffsets += machine.totals.committedOffsets;
       totals.leasedRecords += machine.totals.leasedRecords;
     }
     return totals;
@@ -68,15 +68,15 @@ export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupState
     for (const machine of this.machines()) yield* machine.groups();
   }
 
-  /** Deletes the positions of a topic that is gone, in every group. */
-  forget(topic: string): void {
-    for (const machine of this.machines()) machine.forget(topic);
+  /** Deletes a deleted topic's committed offsets from every group. */
+  onTopicDeleted(topic: string): void {
+    for (const machine of this.machines()) machine.onTopicDeleted(topic);
   }
 
-  /** Answers members that wait for others, and refuses further waits. Positions are taken until the log closes. */
+  /** Fails pending and future JoinGroup and SyncGroup requests. Offset commits are accepted until the log closes. */
   stop(): void {
     this.#isStopping = true;
-    this.endLoads();
+    this.cancelLoads();
     for (const machine of this.machines()) machine.stop();
   }
 

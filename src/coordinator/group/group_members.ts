@@ -1,17 +1,17 @@
 /**
- * The roster of a group: members, ids that were given out and not used yet, static instances, the leader. It knows what
- * holds among them and nothing of states and time (ClassicGroup.java, the half that holds data).
+ * The members of a group, with pending member ids, static instances and the leader. This is the data half of Kafka's
+ * ClassicGroup.java; state transitions and timers are in rebalance.ts.
  *
  * Invariants (`assertInvariants`):
- * - a leader is a member; a group with members has one once a generation began
- * - each static instance belongs to one member, and each static member is the one of its instance
+ * - the leader is a member, and a non-empty group has a leader once a generation has started
+ * - static instance ids and static members map one-to-one
  * - no id is both pending and a member
  */
 import { assert } from "../../base/assert.ts";
 import type { ErrorCode } from "../../base/errors.ts";
 import type { JoinedMember, MemberProtocol, RequestId, StoredMember } from "./types.ts";
 
-/** One member of a group. Only its group changes it. */
+/** A member of a group. Only the owning group modifies it. */
 export interface GroupMember {
   readonly memberId: string;
   readonly instanceId: string | null;
@@ -20,24 +20,24 @@ export interface GroupMember {
   sessionTimeoutMs: number;
   rebalanceTimeoutMs: number;
   protocols: readonly MemberProtocol[];
-  /** What the leader gave it in this generation. */
+  /** The assignment from the group leader for the current generation. */
   assignment: Uint8Array;
-  /** When it is taken for gone, by the monotonic clock, unless it says something before. */
+  /** When the session expires unless the member sends another request, on the monotonic clock. */
   sessionDeadlineMs: number;
-  /** It joined since the last generation: its parked join does not keep it alive for ever. */
+  /** The member joined after the last generation started. Its pending JoinGroup does not extend its session. */
   isNew: boolean;
-  /** Its join that waits for the rebalance to end. */
-  parkedJoin: PendingJoin | null;
-  /** Its sync that waits for the leader's. */
-  parkedSync: RequestId | null;
+  /** The JoinGroup request that is waiting for the join phase to complete. */
+  pendingJoin: PendingJoin | null;
+  /** The SyncGroup request that is waiting for the leader's assignment. */
+  pendingSync: RequestId | null;
 }
 
 export interface PendingJoin {
-  readonly ticket: RequestId;
+  readonly requestId: RequestId;
   readonly supportsSkippingAssignment: boolean;
 }
 
-/** What it says for a protocol; nothing when it does not know it. */
+/** Returns the member's metadata for `protocol`, or an empty buffer if the member does not support it. */
 export function metadataOf(member: GroupMember, protocol: string | null): Uint8Array {
   return member.protocols.find(({ name }) => name === protocol)?.metadata ?? NO_BYTES;
 }
@@ -46,7 +46,7 @@ export function joinedMember(member: GroupMember, protocol: string | null): Join
   return { memberId: member.memberId, instanceId: member.instanceId, metadata: metadataOf(member, protocol) };
 }
 
-/** Whether the same protocols in the same order say the same: the leader need not be asked again. */
+/** Whether both lists have the same protocols, order and metadata, in which case no new assignment is needed. */
 export function hasSameProtocols(left: readonly MemberProtocol[], right: readonly MemberProtocol[]): boolean {
   return left.length === right.length && left.every((protocol, at) => {
     const other = right[at]!;
@@ -67,7 +67,9 @@ export function storedMember(member: GroupMember, protocol: string | null, assig
   };
 }
 
-/** A member as the log knew it: its session begins again, since no timer ran while the coordinator was away. */
+/**
+ * Rebuilds a member from its stored form. Its session restarts, because no timer ran while the coordinator was down.
+ */
 export function restoredMember(stored: StoredMember, protocol: string | null, nowMs: number): GroupMember {
   const { memberId, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, assignment } = stored;
   return {
@@ -81,8 +83,8 @@ export function restoredMember(stored: StoredMember, protocol: string | null, no
     assignment,
     sessionDeadlineMs: nowMs + sessionTimeoutMs,
     isNew: false,
-    parkedJoin: null,
-    parkedSync: null,
+    pendingJoin: null,
+    pendingSync: null,
   };
 }
 
@@ -94,11 +96,11 @@ function areEqual(left: Uint8Array, right: Uint8Array): boolean {
 
 export class GroupMembers {
   readonly members = new Map<string, GroupMember>();
-  /** Ids that were given out, with the time at which each is forgotten. */
+  /** Member ids that were issued but not yet used to join, with their expiry times. */
   readonly pending = new Map<string, number>();
   /** Static instances: instance id to member id. */
   readonly #instances = new Map<string, string>();
-  /** Protocol name to the number of members that know it: asked at every join, so it is kept and not counted. */
+  /** The number of members that support each protocol. Maintained incrementally because every join checks it. */
   readonly #supporters = new Map<string, number>();
   #awaitingJoin = 0;
   leaderId: string | null = null;
@@ -112,8 +114,8 @@ export class GroupMembers {
     return memberId === undefined ? undefined : this.members.get(memberId);
   }
 
-  /** Why this is not who it says, or null (ClassicGroup.validateMember). */
-  claimFault(memberId: string, instanceId: string | null): ErrorCode | null {
+  /** Returns the error for an unknown or fenced member, or null (ClassicGroup.validateMember). */
+  validateMember(memberId: string, instanceId: string | null): ErrorCode | null {
     if (instanceId !== null) {
       const known = this.#instances.get(instanceId);
       if (known === undefined) return "unknown_member";
@@ -123,26 +125,26 @@ export class GroupMembers {
   }
 
   add(member: GroupMember): void {
-    assert(!this.members.has(member.memberId), () => `Member ${member.memberId} is added twice`);
+    assert(!this.members.has(member.memberId), () => `Member ${member.memberId} is already in the group`);
     this.pending.delete(member.memberId);
     this.members.set(member.memberId, member);
     this.#countProtocols(member, 1);
-    if (member.parkedJoin !== null) this.#awaitingJoin += 1;
+    if (member.pendingJoin !== null) this.#awaitingJoin += 1;
     if (member.instanceId !== null) this.#instances.set(member.instanceId, member.memberId);
     this.leaderId ??= member.memberId;
   }
 
   remove(member: GroupMember): void {
-    assert(this.members.delete(member.memberId), () => `${member.memberId} is removed and is no member`);
+    assert(this.members.delete(member.memberId), () => `Cannot remove unknown member ${member.memberId}`);
     this.#countProtocols(member, -1);
-    if (member.parkedJoin !== null) this.#awaitingJoin -= 1;
+    if (member.pendingJoin !== null) this.#awaitingJoin -= 1;
     if (member.instanceId !== null) this.#instances.delete(member.instanceId);
     if (this.leaderId === member.memberId) this.leaderId = this.members.keys().next().value ?? null;
   }
 
-  /** A static member under a new id, which is whose place it takes, the leader's too (KIP-345). */
+  /** Gives a static member a new member id. If it was the leader, it stays the leader (KIP-345). */
   replace(old: GroupMember, memberId: string): GroupMember {
-    assert(old.instanceId !== null, () => `Member ${old.memberId} is replaced and is not static`);
+    assert(old.instanceId !== null, () => `Cannot replace non-static member ${old.memberId}`);
     const wasLeader = this.leaderId === old.memberId;
     const member: GroupMember = { ...old, memberId };
     this.remove(old);
@@ -157,64 +159,64 @@ export class GroupMembers {
     this.#countProtocols(member, 1);
   }
 
-  /** Keeps a join until the rebalance ends; returns the one that it takes the place of. */
-  park(member: GroupMember, join: PendingJoin): PendingJoin | null {
-    const previous = member.parkedJoin;
+  /** Holds a JoinGroup request until the join phase completes. Returns the request that it supersedes, if any. */
+  setPendingJoin(member: GroupMember, join: PendingJoin): PendingJoin | null {
+    const previous = member.pendingJoin;
     if (previous === null) this.#awaitingJoin += 1;
-    member.parkedJoin = join;
+    member.pendingJoin = join;
     return previous;
   }
 
-  unpark(member: GroupMember): PendingJoin | null {
-    const parked = member.parkedJoin;
-    if (parked !== null) this.#awaitingJoin -= 1;
-    member.parkedJoin = null;
-    return parked;
+  removePendingJoin(member: GroupMember): PendingJoin | null {
+    const pending = member.pendingJoin;
+    if (pending !== null) this.#awaitingJoin -= 1;
+    member.pendingJoin = null;
+    return pending;
   }
 
   get awaitingJoin(): number {
     return this.#awaitingJoin;
   }
 
-  /** Whether all have rejoined, and no member id is pending. */
+  /** Whether all members have rejoined and no member id is pending. */
   get haveAllJoined(): boolean {
     return this.pending.size === 0 && this.#awaitingJoin === this.members.size;
   }
 
-  /** The longest that any member asked a rebalance to wait. */
+  /** The largest rebalance timeout of any member. */
   get rebalanceTimeoutMs(): number {
-    // A client may ask for nothing or less; then it is one round of its timers.
+    // A client can send a zero or negative timeout, so wait at least 1 ms.
     let longest = 1;
     for (const member of this.members.values()) longest = Math.max(longest, member.rebalanceTimeoutMs);
     return longest;
   }
 
-  /** Whether there is a leader that has rejoined: the old one, or the first who did. */
+  /** Keeps the leader if it has rejoined, or else elects the first rejoined member. Returns false if there is none. */
   electJoinedLeader(): boolean {
-    if (this.leaderId !== null && this.members.get(this.leaderId)?.parkedJoin != null) return true;
+    if (this.leaderId !== null && this.members.get(this.leaderId)?.pendingJoin != null) return true;
     for (const member of this.members.values()) {
-      if (member.parkedJoin === null) continue;
+      if (member.pendingJoin === null) continue;
       this.leaderId = member.memberId;
       return true;
     }
     return false;
   }
 
-  /** Whether some protocol of a newcomer is known to all members. */
+  /** Whether all current members support at least one of `protocols`. */
   supports(protocols: readonly MemberProtocol[]): boolean {
     return protocols.some(({ name }) => this.#isCommon(name));
   }
 
   /**
-   * The protocol of the next generation: each member votes for the first that it knows of those that all know; most
-   * votes win, the earlier name among equals. Null without members.
+   * Selects the protocol for the next generation. Each member votes for its most preferred protocol among those that
+   * all members support. The most votes win, and ties are broken by name. Returns null for an empty group.
    */
   selectProtocol(): string | null {
     if (this.members.size === 0) return null;
     const votes = new Map<string, number>();
     for (const member of this.members.values()) {
       const vote = member.protocols.find(({ name }) => this.#isCommon(name));
-      assert(vote !== undefined, () => `Member ${member.memberId} knows no protocol that all know`);
+      assert(vote !== undefined, () => `Member ${member.memberId} supports no common protocol`);
       votes.set(vote.name, (votes.get(vote.name) ?? 0) + 1);
     }
     const [winner] = [...votes].sort(([leftName, left], [rightName, right]) =>
@@ -224,18 +226,21 @@ export class GroupMembers {
   }
 
   assertInvariants(): void {
-    const parked = [...this.members.values()].filter(({ parkedJoin }) => parkedJoin !== null).length;
-    assert(parked === this.#awaitingJoin, () => `${parked} joins are parked, ${this.#awaitingJoin} were counted`);
-    assert(this.leaderId === null || this.members.has(this.leaderId), () => `The leader ${this.leaderId} is no member`);
+    const pending = [...this.members.values()].filter(({ pendingJoin }) => pendingJoin !== null).length;
+    assert(pending === this.#awaitingJoin, () => `Found ${pending} pending joins, expected ${this.#awaitingJoin}`);
+    assert(this.leaderId === null || this.members.has(this.leaderId), () => `Leader ${this.leaderId} is not a member`);
     for (const [instanceId, memberId] of this.#instances) {
       const instance = this.members.get(memberId)?.instanceId;
-      assert(instance === instanceId, () => `Instance ${instanceId} belongs to ${memberId}, which is ${instance}`);
+      assert(
+        instance === instanceId,
+        () => `Instance ${instanceId} maps to ${memberId}, whose instance id is ${instance}`,
+      );
     }
     for (const member of this.members.values()) {
-      assert(!this.pending.has(member.memberId), () => `${member.memberId} is a member and pending`);
+      assert(!this.pending.has(member.memberId), () => `${member.memberId} is both a member and pending`);
       if (member.instanceId === null) continue;
       const owner = this.#instances.get(member.instanceId);
-      assert(owner === member.memberId, () => `${member.memberId} is instance ${member.instanceId}, which is ${owner}`);
+      assert(owner === member.memberId, () => `Instance ${member.instanceId} maps to ${owner}, not ${member.memberId}`);
     }
   }
 
@@ -244,7 +249,7 @@ export class GroupMembers {
   }
 
   #countProtocols(member: GroupMember, step: 1 | -1): void {
-    // A member may name a protocol twice; it is one supporter all the same.
+    // A member that lists a protocol twice counts once.
     for (const name of new Set(member.protocols.map((protocol) => protocol.name))) {
       const count = (this.#supporters.get(name) ?? 0) + step;
       if (count === 0) this.#supporters.delete(name);
@@ -253,8 +258,8 @@ export class GroupMembers {
   }
 }
 
-/** A new member's id as Kafka makes it: the client's name or the instance's, and a random UUID. */
-export function makeMemberId(prefix: string, fill: (into: Uint8Array) => void): string {
+/** Generates a member id in Kafka's format: the client id or instance id, followed by a random UUID. */
+export function generateMemberId(prefix: string, fill: (into: Uint8Array) => void): string {
   const bytes = new Uint8Array(16);
   fill(bytes);
   bytes[6] = (bytes[6]! & 0x0f) | 0x40;

@@ -1,6 +1,6 @@
 /**
- * The positions that a group has committed. Only durable ones are here: a position that a reader got must not vanish
- * with the next crash. Commits under way are counted, so that a deletion covers them too.
+ * A group's committed offsets. Only durable offsets are visible, so an offset returned to a client survives a crash.
+ * In-flight commits are tracked so that a deletion covers them too.
  */
 import type { TimestampMs } from "../../base/ids.ts";
 import type { CommittedOffset, OffsetToCommit, TopicPartition } from "./types.ts";
@@ -9,15 +9,15 @@ interface Slot {
   committed: CommittedOffset | null;
   /** When `committed.offset` last changed. */
   advancedMs: TimestampMs;
-  /** Commits that are appended and not durable yet. */
+  /** The number of commits that are appended but not yet durable. */
   inFlight: number;
 }
 
-/** What all groups of a coordinator have together. */
+/** Totals over all groups of one coordinator shard. */
 export interface OffsetTotals {
-  positions: number;
-  /** The groups that have positions of a topic, or commits of it under way. */
-  readonly groupsOf: Map<string, Set<string>>;
+  committedOffsets: number;
+  /** For each topic, the groups that have committed offsets or in-flight commits for it. */
+  readonly groupsByTopic: Map<string, Set<string>>;
 }
 
 export class GroupOffsets {
@@ -31,12 +31,12 @@ export class GroupOffsets {
     this.#totals = totals;
   }
 
-  /** Positions that are durable. */
+  /** The number of durable offsets. */
   get count(): number {
     return this.#count;
   }
 
-  /** Nothing is committed or under way. */
+  /** Whether there are no committed offsets and no in-flight commits. */
   get isEmpty(): boolean {
     return this.#topics.size === 0;
   }
@@ -45,12 +45,12 @@ export class GroupOffsets {
     return this.#topics.get(topic)?.get(partition)?.committed ?? null;
   }
 
-  /** When the committed offset last changed. For one that was read from the log: when it was last committed. */
+  /** When the committed offset last changed. For an offset loaded from the log, the time of its last commit. */
   advancedMs(topic: string, partition: number): TimestampMs {
     return this.#topics.get(topic)?.get(partition)?.advancedMs ?? 0;
   }
 
-  /** What is durable, topics and partitions in the order of their first commit. */
+  /** The durable offsets, with topics and partitions in the order of their first commit. */
   *committed(): IterableIterator<OffsetToCommit> {
     for (const [topic, partitions] of this.#topics) {
       for (const [partition, { committed }] of partitions) {
@@ -59,39 +59,40 @@ export class GroupOffsets {
     }
   }
 
-  /** Every partition that has a position or a commit under way. */
+  /** Every partition that has a committed offset or an in-flight commit. */
   partitions(): TopicPartition[] {
     return [...this.#topics.keys()].flatMap((topic) => this.partitionsOf(topic));
   }
 
-  /** The same of one topic. */
+  /** Like `partitions`, for one topic. */
   partitionsOf(topic: string): TopicPartition[] {
     return [...this.#topics.get(topic)?.keys() ?? []].map((partition) => ({ topic, partition }));
   }
 
-  begin(offsets: readonly TopicPartition[]): void {
+  beginCommit(offsets: readonly TopicPartition[]): void {
     for (const { topic, partition } of offsets) this.#slot(topic, partition).inFlight += 1;
   }
 
-  /** Ends what `begin` began: with the positions, or without when they could not be stored. */
-  settle(offsets: readonly OffsetToCommit[], isStored: boolean): void {
+  /** Completes the commit started by `beginCommit`. The offsets become visible only if they were stored. */
+  completeCommit(offsets: readonly OffsetToCommit[], isStored: boolean): void {
     for (const { topic, partition, committed } of offsets) {
       const slot = this.#slot(topic, partition);
       slot.inFlight -= 1;
       if (isStored) this.#store(slot, committed);
-      this.#dropVacant(topic, partition, slot);
+      this.#removeIfEmpty(topic, partition, slot);
     }
   }
 
-  /** As the log says it: at the start, and when a deletion is durable. */
+  /** Applies a record that is already durable: during the replay, or after a deletion is committed. */
   apply(topic: string, partition: number, committed: CommittedOffset | null): void {
     const slot = this.#slot(topic, partition);
     this.#store(slot, committed);
-    this.#dropVacant(topic, partition, slot);
+    this.#removeIfEmpty(topic, partition, slot);
   }
 
   /**
-   * Positions whose time is over. `baseMs` says from when the retention of a position counts, or null while it does not.
+   * Returns the partitions whose offsets have expired. `baseMs` returns when an offset's retention period started, or
+   * null if the offset cannot expire now.
    */
   expired(
     nowMs: TimestampMs,
@@ -103,10 +104,10 @@ export class GroupOffsets {
       const { topic, partition, committed } = offset;
       const base = baseMs(offset);
       if (base === null || this.#slot(topic, partition).inFlight > 0) continue;
-      const isOver = committed.expireTimestampMs >= 0
+      const isExpired = committed.expireTimestampMs >= 0
         ? nowMs >= committed.expireTimestampMs
         : nowMs - base >= retentionMs;
-      if (isOver) found.push({ topic, partition });
+      if (isExpired) found.push({ topic, partition });
     }
     return found;
   }
@@ -116,8 +117,8 @@ export class GroupOffsets {
     if (partitions === undefined) {
       partitions = new Map();
       this.#topics.set(topic, partitions);
-      const groups = this.#totals.groupsOf.get(topic);
-      if (groups === undefined) this.#totals.groupsOf.set(topic, new Set([this.#groupId]));
+      const groups = this.#totals.groupsByTopic.get(topic);
+      if (groups === undefined) this.#totals.groupsByTopic.set(topic, new Set([this.#groupId]));
       else groups.add(this.#groupId);
     }
     let slot = partitions.get(partition);
@@ -129,24 +130,24 @@ export class GroupOffsets {
   }
 
   #store(slot: Slot, committed: CommittedOffset | null): void {
-    const step = (committed === null ? 0 : 1) - (slot.committed === null ? 0 : 1);
-    this.#count += step;
-    this.#totals.positions += step;
-    // Clients commit again and again where they are: that is no progress.
+    const delta = (committed === null ? 0 : 1) - (slot.committed === null ? 0 : 1);
+    this.#count += delta;
+    this.#totals.committedOffsets += delta;
+    // Clients commit the same offset repeatedly, which is not progress.
     if (committed !== null && committed.offset !== slot.committed?.offset) {
       slot.advancedMs = committed.commitTimestampMs;
     }
     slot.committed = committed;
   }
 
-  #dropVacant(topic: string, partition: number, slot: Slot): void {
+  #removeIfEmpty(topic: string, partition: number, slot: Slot): void {
     if (slot.committed !== null || slot.inFlight > 0) return;
     const partitions = this.#topics.get(topic)!;
     partitions.delete(partition);
     if (partitions.size > 0) return;
     this.#topics.delete(topic);
-    const groups = this.#totals.groupsOf.get(topic)!;
+    const groups = this.#totals.groupsByTopic.get(topic)!;
     groups.delete(this.#groupId);
-    if (groups.size === 0) this.#totals.groupsOf.delete(topic);
+    if (groups.size === 0) this.#totals.groupsByTopic.delete(topic);
   }
 }

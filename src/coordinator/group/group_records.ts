@@ -1,7 +1,8 @@
 /**
- * The records of `__consumer_offsets`, byte for byte Kafka's (`schema/internal/`), so that its tools read ours and a log
- * of Kafka's can be taken over. Written as Kafka 4.3 does it: positions in version 4, or 1 with an expiry of their own;
- * groups in version 3. A null value is a tombstone. Leases are records of ours, of a type that Kafka does not know.
+ * The records of `__consumer_offsets`. They are byte-compatible with Kafka (`schema/internal/`), so Kafka's tools can
+ * read them and a log written by Kafka can be loaded. The versions match Kafka 4.3: offsets use version 4 (version 1 if
+ * they have their own expiry), and group metadata uses version 3. A null value is a tombstone. Leases use a record type
+ * that Kafka does not define.
  */
 import { formatUuid } from "../../base/ids.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
@@ -11,7 +12,7 @@ import { isSchemaError } from "../../schema/message_schema.ts";
 import { decodeLeaseRecord, encodeLeaseRecord, LEASE_KEY } from "./lease/lease_records.ts";
 import type { CommittedOffset, GroupRecord, StoredGroup } from "./types.ts";
 
-/** The int16 before a key says what it is the key of. Kafka has written offsets as type 0 too. */
+/** Each key starts with an int16 record type. Kafka has used both 0 and 1 for offset commits. */
 const OFFSET_KEYS: readonly number[] = [0, 1];
 const OFFSET_KEY = 1;
 const GROUP_KEY = 2;
@@ -33,8 +34,8 @@ export interface EncodedGroupRecord {
   readonly value: Uint8Array | null;
 }
 
-/** Why bytes are no record of ours. */
-export interface GroupRecordFault {
+/** Why a record cannot be decoded. */
+export interface GroupRecordError {
   readonly fault: string;
 }
 
@@ -53,11 +54,11 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
   return { key, value: value === null ? null : encodeOffset(value) };
 }
 
-/** Null for a record of a kind that classic groups do not have (Kafka's newer groups): it says nothing to them. */
-export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordFault | null {
+/** Returns null for record types that classic groups do not use, such as those of Kafka's newer group protocols. */
+export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordError | null {
   const reader = new ByteReader(key);
   const type = reader.int16();
-  if (reader.error !== null) return { fault: `The key has no type: ${reader.error}` };
+  if (reader.error !== null) return { fault: `Cannot read the record type from the key: ${reader.error}` };
   const body = key.subarray(KEY_TYPE_BYTES);
   if (type === GROUP_KEY) {
     const read = groupMetadataKey.decode(body, KEY_VERSION);
@@ -70,7 +71,7 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
   const read = offsetCommitKey.decode(body, KEY_VERSION);
   if (isSchemaError(read)) return { fault: read.error };
   const { group, topic, partition } = read;
-  if (partition < 0) return { fault: `An offset of partition ${partition}` };
+  if (partition < 0) return { fault: `Invalid partition ${partition} in an offset commit key` };
   const stored = value === null ? null : decodeOffset(value);
   if (stored !== null && "fault" in stored) return stored;
   return { type: "offset", group, topic, partition, value: stored };
@@ -89,11 +90,11 @@ function encodeOffset({ topicId, commitTimestampMs, expireTimestampMs, ...rest }
   }, expireTimestampMs >= 0 ? OFFSET_VALUE_WITH_EXPIRY : OFFSET_VALUE);
 }
 
-function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordFault {
+function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordError {
   const read = offsetCommitValue.decodeVersioned(value);
   if (isSchemaError(read)) return { fault: read.error };
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = read;
-  if (!Number.isSafeInteger(offset)) return { fault: `A committed offset ${offset}` };
+  if (!Number.isSafeInteger(offset)) return { fault: `Invalid committed offset ${offset}` };
   const isNegative = topicId === NEGATIVE_OFFSET_TOPIC_ID;
   return {
     offset: isNegative ? -offset : offset,
@@ -118,7 +119,7 @@ function encodeGroup({ stateTimestampMs, members, ...rest }: StoredGroup): Uint8
   }, GROUP_VALUE);
 }
 
-function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordFault {
+function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordError {
   const read = groupMetadataValue.decodeVersioned(value);
   if (isSchemaError(read)) return { fault: read.error };
   const { protocolType, generation, protocol, leader, currentStateTimestamp } = read;
@@ -127,25 +128,25 @@ function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordFault {
     instanceId: member.groupInstanceId,
     clientId: member.clientId,
     clientHost: member.clientHost,
-    // Before version 1 the session time-out stood for both.
+    // Version 0 has no rebalance timeout and uses the session timeout instead.
     rebalanceTimeoutMs: member.rebalanceTimeout === -1 ? member.sessionTimeout : member.rebalanceTimeout,
     sessionTimeoutMs: member.sessionTimeout,
-    // Copies: the batch that they were read from must not stay in memory for them.
+    // Copy the bytes so that they do not keep the whole batch in memory.
     subscription: member.subscription.slice(),
     assignment: member.assignment.slice(),
   }));
-  const fault = memberFault(members, generation);
-  return fault ?? { protocolType, generation, protocol, leader, stateTimestampMs: currentStateTimestamp, members };
+  const invalid = validateMembers(members, generation);
+  return invalid ?? { protocolType, generation, protocol, leader, stateTimestampMs: currentStateTimestamp, members };
 }
 
-/** Checks that the schema cannot express and the machine relies on. */
-function memberFault(members: StoredGroup["members"], generation: number): GroupRecordFault | null {
+/** Checks constraints that the schema cannot express and the state machine relies on. */
+function validateMembers(members: StoredGroup["members"], generation: number): GroupRecordError | null {
   const ids = new Set(members.map(({ memberId }) => memberId));
   const instances = members.flatMap(({ instanceId }) => instanceId ?? []);
   if (ids.size !== members.length || new Set(instances).size !== instances.length) {
-    return { fault: "A group has a member twice" };
+    return { fault: "Duplicate member id or instance id in group metadata" };
   }
-  return generation < 0 ? { fault: `A generation ${generation}` } : null;
+  return generation < 0 ? { fault: `Invalid generation ${generation}` } : null;
 }
 
 function withType(type: number, body: Uint8Array): Uint8Array {

@@ -1,4 +1,4 @@
-/** Groups as protocols see them (`GroupsApi`): the coordinator, joined with the topics that positions are of. */
+/** Implements `GroupsApi` for the protocol handlers, on top of the group coordinator and the topic registry. */
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -41,7 +41,7 @@ import type {
 } from "./groups_api.ts";
 import { TimeLag } from "./lag.ts";
 
-export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "leaders" | "counters" | "access"> {
+export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "partitionClient" | "counters" | "access"> {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
@@ -53,45 +53,49 @@ export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "leaders"
 export class GroupService implements GroupsApi {
   readonly #options: GroupServiceOptions;
   readonly #coordinator: GroupCoordinator;
-  readonly #lagTimes: TimeLag;
-  readonly #leasing: LeaseService;
-  #making: Promise<ErrorCode | null> | null = null;
+  readonly #timeLag: TimeLag;
+  readonly #leaseService: LeaseService;
+  #topicCreation: Promise<ErrorCode | null> | null = null;
   #cancelExpiry: Cancel | null = null;
 
   constructor(options: GroupServiceOptions) {
     this.#options = options;
     const { topics, clock, settings } = options;
-    this.#lagTimes = new TimeLag(topics, clock);
+    this.#timeLag = new TimeLag(topics, clock);
     this.#coordinator = new GroupCoordinator({
       ...options,
       partitions: settings.offsetsTopicPartitions,
-      isGone: ({ topic, topicId }) =>
+      isTopicDeleted: ({ topic, topicId }) =>
         topicId === null ? topics.isAlone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
-      confirmGone: (topicIds) => topics.confirmGone(topicIds),
+      confirmDeletedTopics: (topicIds) => topics.confirmDeleted(topicIds),
     });
     const coordinator = this.#coordinator;
-    this.#leasing = new LeaseService({ ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) });
+    this.#leaseService = new LeaseService({
+      ...options,
+      coordinator,
+      whenLoaded: (groupId) => this.whenLoaded(groupId),
+    });
   }
 
   get leases(): LeasesApi {
-    return this.#leasing;
+    return this.#leaseService;
   }
 
-  /** At the start, when the topics are open: groups are read in the background, if there ever were any. */
+  /** Called at startup, after the topics are open. Loads the groups in the background if the offsets topic exists. */
   open(): void {
     const { topics } = this.#options;
     this.#coordinator.open();
     // Offsets of a deleted topic must not apply to a new topic with the same name.
     topics.onChange.add((name) => {
-      if (topics.get(name) === undefined) this.#coordinator.forget(name);
+      if (topics.get(name) === undefined) this.#coordinator.onTopicDeleted(name);
     });
     this.#scheduleExpiry();
   }
 
   async prepare(groupId: string): Promise<ErrorCode | null> {
     if (!this.#coordinator.isOpen) {
-      const fault = await this.#makeTopic();
-      if (fault !== null) return fault;
+      const error = await this.#ensureOffsetsTopic();
+      if (error !== null) return error;
     }
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? machine : null;
@@ -119,9 +123,9 @@ export class GroupService implements GroupsApi {
     return typeof machine === "string" ? syncFailure(machine) : await machine.sync(groupId, request);
   }
 
-  async heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null> {
+  async heartbeat(groupId: string, identity: MemberIdentity): Promise<ErrorCode | null> {
     const machine = this.#coordinator.of(groupId);
-    return typeof machine === "string" ? machine : machine.heartbeat(groupId, claim);
+    return typeof machine === "string" ? machine : machine.heartbeat(groupId, identity);
   }
 
   async leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]> {
@@ -132,7 +136,7 @@ export class GroupService implements GroupsApi {
 
   async commitOffsets(
     groupId: string,
-    claim: MemberIdentity,
+    identity: MemberIdentity,
     partitions: readonly CommitPartition[],
     options: CommitOptions = {},
   ): Promise<PartitionOutcome[]> {
@@ -140,15 +144,15 @@ export class GroupService implements GroupsApi {
     if (preparing !== null) await preparing;
     const machine = this.#coordinator.of(groupId);
     const group = this.#coordinator.get(groupId);
-    const isFull = this.#coordinator.totals.positions >= LIMITS.committedOffsetsMax;
+    const isFull = this.#coordinator.totals.committedOffsets >= LIMITS.committedOffsetsMax;
     const nowMs = this.#options.clock.nowMs();
     const { retentionMs = -1 } = options;
     const outcomes: { topic: string; partition: number; error: ErrorCode | null }[] = [];
     const valid: OffsetToCommit[] = [];
-    for (const wanted of partitions) {
-      const { topic, partition, offset, leaderEpoch, metadata } = wanted;
+    for (const requested of partitions) {
+      const { topic, partition, offset, leaderEpoch, metadata } = requested;
       const isNew = isFull && group?.offsets.get(topic, partition) == null;
-      const error = typeof machine === "string" ? machine : this.#commitFault(wanted, isNew);
+      const error = typeof machine === "string" ? machine : this.#validateCommit(requested, isNew);
       outcomes.push({ topic, partition, error });
       if (error !== null) continue;
       valid.push({
@@ -168,13 +172,13 @@ export class GroupService implements GroupsApi {
       });
     }
     if (typeof machine === "string") return outcomes;
-    // Only someone who is no member may bring a group into being: a member's group would be there.
-    const done = await machine.change(
+    // Only a commit without a generation may create the group. If a member commits, its group must already exist.
+    const result = await machine.change(
       groupId,
-      claim.generation < 0,
-      (each, ticket, now) => each.commit({ ...claim, offsets: valid }, ticket, now),
+      identity.generation < 0,
+      (each, requestId, now) => each.commit({ ...identity, offsets: valid }, requestId, now),
     );
-    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: done.error } : outcome);
+    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: result.error } : outcome);
   }
 
   async fetchOffsets(
@@ -183,7 +187,7 @@ export class GroupService implements GroupsApi {
     { includeNegative = false }: FetchOffsetsOptions = {},
   ): Promise<FetchedOffsets> {
     await this.#coordinator.confirm(groupId);
-    const machine = this.#knownMachine(groupId);
+    const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return { error: machine, offsets: [] };
     const group = machine?.get(groupId);
     if (group?.invalidRecords.isEmpty === false) return { error: "coordinator_unavailable", offsets: [] };
@@ -203,7 +207,7 @@ export class GroupService implements GroupsApi {
     groupId: string,
     partitions: readonly TopicPartition[],
   ): Promise<ErrorCode | PartitionOutcome[]> {
-    const machine = this.#knownMachine(groupId);
+    const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return machine;
     const group = machine?.get(groupId);
     if (machine === null || group === undefined || group.state === "Dead") return "unknown_group";
@@ -217,8 +221,8 @@ export class GroupService implements GroupsApi {
       };
     });
     const deletable = outcomes.filter(({ error }) => error === null);
-    const done = await machine.change(groupId, false, (each, ticket) => each.deleteOffsets(deletable, ticket));
-    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: done.error } : outcome);
+    const result = await machine.change(groupId, false, (each, requestId) => each.deleteOffsets(deletable, requestId));
+    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: result.error } : outcome);
   }
 
   async list(): Promise<GroupList> {
@@ -226,21 +230,21 @@ export class GroupService implements GroupsApi {
     const groups = [...this.#coordinator.machines()].flatMap((machine) =>
       [...machine.groups()].map((group) => group.listing(machine.now))
     );
-    return { error: null, groups: groups.sort((left, right) => compareTexts(left.groupId, right.groupId)) };
+    return { error: null, groups: groups.sort((left, right) => compareStrings(left.groupId, right.groupId)) };
   }
 
   async describe(groupId: string): Promise<ErrorCode | GroupDescription | null> {
-    const machine = this.#knownMachine(groupId);
+    const machine = this.#stateMachineFor(groupId);
     if (machine === null || typeof machine === "string") return machine;
     const group = machine.get(groupId);
     return group === undefined || group.state === "Dead" ? null : group.describe(machine.now);
   }
 
   async delete(groupId: string): Promise<ErrorCode | null> {
-    const machine = this.#knownMachine(groupId);
+    const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return machine;
     if (machine === null) return "unknown_group";
-    return (await machine.change(groupId, false, (group, ticket, now) => group.delete(ticket, now))).error;
+    return (await machine.change(groupId, false, (group, requestId, now) => group.delete(requestId, now))).error;
   }
 
   async lags(groupId: string): Promise<readonly GroupLag[]> {
@@ -257,24 +261,24 @@ export class GroupService implements GroupsApi {
   }
 
   get ownPositions(): number {
-    return this.#coordinator.totals.positions;
+    return this.#coordinator.totals.committedOffsets;
   }
 
   lagsMs(lags: readonly GroupLag[]): Promise<(number | null)[]> {
-    return this.#lagTimes.read(lags);
+    return this.#timeLag.read(lags);
   }
 
-  /** Ends every wait, at the beginning of a stop. */
+  /** Completes all waiting requests. Called at the start of shutdown. */
   stop(): void {
     this.#cancelExpiry?.();
-    this.#leasing.stop();
+    this.#leaseService.stop();
     this.#coordinator.stop();
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  *#lagsOf(groupId: string, offsets: GroupOffsets, positions: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
-    for (const { topic, partition, committed } of positions) {
+  *#lagsOf(groupId: string, offsets: GroupOffsets, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
+    for (const { topic, partition, committed } of commits) {
       const replica = this.#options.topics.get(topic)?.replicas[partition];
       if (replica === undefined || committed.offset < 0) continue;
       const end = replica.visibleHighWatermark;
@@ -284,32 +288,34 @@ export class GroupService implements GroupsApi {
     }
   }
 
-  /** Null once there is a topic: then requests reach their groups in the order in which they came. */
+  /**
+   * Returns null once the offsets topic exists, so that callers skip the `await` and requests stay in arrival order.
+   */
   #prepareOnce(groupId: string): Promise<ErrorCode | null> | null {
     return this.#coordinator.isOpen ? null : this.prepare(groupId);
   }
 
-  #makeTopic(): Promise<ErrorCode | null> {
-    this.#making ??= this.#makeOffsetsTopic();
-    return this.#making;
+  #ensureOffsetsTopic(): Promise<ErrorCode | null> {
+    this.#topicCreation ??= this.#createOffsetsTopic();
+    return this.#topicCreation;
   }
 
-  async #makeOffsetsTopic(): Promise<ErrorCode | null> {
+  async #createOffsetsTopic(): Promise<ErrorCode | null> {
     try {
       await this.#coordinator.prepare();
       return null;
     } catch (thrown) {
       this.#options.onError(asSentinelError(thrown));
-      this.#making = null;
+      this.#topicCreation = null;
       return "coordinator_unavailable";
     }
   }
 
-  /** What has the group, if there is one, or why it cannot be asked here. Null: there were never any groups. */
-  #knownMachine(groupId: string): GroupStateMachine | ErrorCode | null {
+  /** Returns the state machine for the group, or an error if this node cannot serve it. Null: no group ever existed. */
+  #stateMachineFor(groupId: string): GroupStateMachine | ErrorCode | null {
     if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
     if (groupId === "") return "invalid_group_id";
-    // After a crash, a node of a cluster may not know the groups' topic yet.
+    // After a crash, a cluster node may not have the offsets topic in its metadata yet.
     return this.#options.topics.isAlone ? null : "not_coordinator";
   }
 
@@ -320,12 +326,12 @@ export class GroupService implements GroupsApi {
     });
   }
 
-  /** `hasNoRoom`: the position would be a new one, and there are too many. */
-  #commitFault({ topic, partition, offset, metadata }: CommitPartition, hasNoRoom: boolean): ErrorCode | null {
+  /** `exceedsLimit`: the commit would add an offset beyond `committedOffsetsMax`. */
+  #validateCommit({ topic, partition, offset, metadata }: CommitPartition, exceedsLimit: boolean): ErrorCode | null {
     if (!this.#hasPartition(topic, partition)) return "unknown_partition";
     // UTF-8 cannot encode a lone surrogate, so the metadata would change at the next load.
     if (!metadata.isWellFormed()) return "invalid_parameter";
-    if (hasNoRoom) return "coordinator_unavailable";
+    if (exceedsLimit) return "coordinator_unavailable";
     if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) return "offset_metadata_too_large";
     return Number.isSafeInteger(offset) ? null : "invalid_parameter";
   }
@@ -336,9 +342,9 @@ export class GroupService implements GroupsApi {
 }
 
 function byPartition(left: TopicPartition, right: TopicPartition): number {
-  return compareTexts(left.topic, right.topic) || left.partition - right.partition;
+  return compareStrings(left.topic, right.topic) || left.partition - right.partition;
 }
 
-function compareTexts(left: string, right: string): number {
+function compareStrings(left: string, right: string): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }

@@ -1,13 +1,14 @@
 /**
- * The groups of one partition of `__consumer_offsets`, while this node leads it: pure machines, fed from connections,
- * clock and log, and what they want done. An answer that tells of a change leaves only when the log has it.
+ * The groups of one `__consumer_offsets` partition while this node leads it. Feeds requests, timers and append results
+ * to the pure `ClassicGroup` state machines and executes their effects. A response that reports a change is sent only
+ * after the change is committed to the log.
  *
- * - A generation that was not stored with its assignment can come again after a crash; nobody owned anything in it.
- * - A commit names an offset from 0 on of a partition that there is; Kafka takes any. Offsets of a deleted topic go
- *   with it, and at a load those of topics that are gone. Offsets set for a group without members live on from then,
- *   where Kafka counts from the end of the last member.
- * - A native member is a member of protocol type `consumer` with protocol `range` in Kafka's form: it shares a group
- *   with Kafka's consumers, and its leader assigns in the client.
+ * - A generation that was not stored with its assignment can be reused after a crash. No member owned partitions in it.
+ * - A commit must name an existing partition. The offsets of a topic are deleted with the topic, or at the next load.
+ *   Offsets committed to an empty group are retained from the time of the commit, whereas Kafka counts from when the
+ *   last member left.
+ * - A native client joins with protocol type `consumer` and protocol `range` in Kafka's encoding, so it can share a
+ *   group with Kafka consumers. The group leader computes the assignment on the client.
  */
 import { assert } from "../../base/assert.ts";
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
@@ -19,9 +20,9 @@ import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
 import { ClassicGroup, emptyTotals, type GroupOffset } from "./classic_group.ts";
 import {
   done,
-  type DoneAnswer,
-  type GroupAnswer,
+  type DoneResult,
   type GroupRecord,
+  type GroupResult,
   type GroupSettings,
   joinFailure,
   type JoinRequest,
@@ -35,17 +36,17 @@ import {
   type SyncRequest,
   type SyncResult,
 } from "./types.ts";
-import { makeMemberId } from "./group_members.ts";
+import { generateMemberId } from "./group_members.ts";
 
 export interface GroupStateMachineOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: GroupSettings;
-  /** Whether a position that was read is of a topic that is gone: a crash may come between its end and theirs. */
-  readonly isGone: (position: GroupOffset) => boolean;
-  /** Resolves when `isGone` can be believed of these topics. */
-  readonly confirmGone: (topicIds: Iterable<string>) => Promise<void>;
-  /** Whether this node has as many groups as it may have. */
+  /** Whether a loaded offset belongs to a deleted topic. A crash can occur between deleting a topic and its offsets. */
+  readonly isTopicDeleted: (offset: GroupOffset) => boolean;
+  /** Resolves once the metadata is recent enough for `isTopicDeleted` to be reliable for these topics. */
+  readonly confirmDeletedTopics: (topicIds: Iterable<string>) => Promise<void>;
+  /** Whether this node has reached its limit on groups. */
   readonly isFull: () => boolean;
 }
 
@@ -56,38 +57,38 @@ interface Entry {
   timerMs: number;
 }
 
-/** A request that has no answer yet. */
-interface Waiting {
-  readonly answer: (answer: GroupAnswer) => void;
+/** A request that is awaiting its response. */
+interface PendingRequest {
+  readonly respond: (result: GroupResult) => void;
   readonly fail: (error: ErrorCode) => void;
 }
 
 export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   readonly totals = emptyTotals();
-  /** Called when its time is over: its groups are coordinated elsewhere, or by another machine. */
-  readonly onEnd = new Set<() => void>();
+  /** Called when this state machine is unloaded, because another node or a newer state machine took over its groups. */
+  readonly unloadListeners = new Set<() => void>();
   readonly #options: GroupStateMachineOptions;
   readonly #log: Pick<InternalLog<GroupRecord>, "append">;
   readonly #entries = new Map<string, Entry>();
-  readonly #waiting = new Map<RequestId, Waiting>();
-  #nextTicket: RequestId = 1;
+  readonly #pendingRequests = new Map<RequestId, PendingRequest>();
+  #nextRequestId: RequestId = 1;
   #isStopping = false;
-  #isEnded = false;
+  #isUnloaded = false;
 
   constructor(log: Pick<InternalLog<GroupRecord>, "append">, options: GroupStateMachineOptions) {
     this.#log = log;
     this.#options = options;
   }
 
-  get isEnded(): boolean {
-    return this.#isEnded;
+  get isUnloaded(): boolean {
+    return this.#isUnloaded;
   }
 
   get size(): number {
     return this.#entries.size;
   }
 
-  /** Groups that are there, in the order in which they were made. */
+  /** The groups that are not Dead, in creation order. */
   *groups(): IterableIterator<ClassicGroup> {
     for (const { group } of this.#entries.values()) if (group.state !== "Dead") yield group;
   }
@@ -100,82 +101,85 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     const { memberId, instanceId, clientId } = request;
     const fail = (error: ErrorCode): JoinResult => joinFailure(error, memberId);
     if (this.#isStopping) return Promise.resolve(fail("not_coordinator"));
-    // Only a new member creates a group. A member with an id belongs to a group that is gone.
-    const entry = memberId === "" ? this.#getOrMake(groupId) : this.#entries.get(groupId) ?? "unknown_member";
+    // Only a new member creates a group. If the member has an id and the group is missing, the group was deleted.
+    const entry = memberId === "" ? this.#getOrCreate(groupId) : this.#entries.get(groupId) ?? "unknown_member";
     if (typeof entry === "string") return Promise.resolve(fail(entry));
     const newMemberId = memberId === ""
-      ? makeMemberId(instanceId ?? clientId, (into) => this.#options.random.fill(into))
+      ? generateMemberId(instanceId ?? clientId, (into) => this.#options.random.fill(into))
       : memberId;
-    // Copy them, or they would keep the whole frame alive.
+    // Copy the metadata so that it does not keep the whole request frame in memory.
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: metadata.slice() }));
-    return this.#ask(entry, fail, (ticket, now) => {
-      entry.group.join({ ...request, protocols, newMemberId }, ticket, now);
+    return this.#submit(entry, fail, (requestId, now) => {
+      entry.group.join({ ...request, protocols, newMemberId }, requestId, now);
     });
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
-    const fault = this.#isStopping ? "not_coordinator" : validateAssignments(request);
-    if (fault !== null) return Promise.resolve(syncFailure(fault));
+    const error = this.#isStopping ? "not_coordinator" : validateAssignments(request);
+    if (error !== null) return Promise.resolve(syncFailure(error));
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return Promise.resolve(syncFailure("unknown_member"));
     const assignments = new Map([...request.assignments].map(([memberId, bytes]) => [memberId, bytes.slice()]));
-    return this.#ask(entry, syncFailure, (ticket, now) => entry.group.sync({ ...request, assignments }, ticket, now));
+    return this.#submit(
+      entry,
+      syncFailure,
+      (requestId, now) => entry.group.sync({ ...request, assignments }, requestId, now),
+    );
   }
 
-  heartbeat(groupId: string, claim: MemberIdentity): ErrorCode | null {
+  heartbeat(groupId: string, identity: MemberIdentity): ErrorCode | null {
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return "unknown_member";
-    const answer = entry.group.heartbeat(claim, this.now);
-    this.#settle(entry);
-    return answer;
+    const result = entry.group.heartbeat(identity, this.now);
+    this.#processEffects(entry);
+    return result;
   }
 
   leave(groupId: string, members: readonly LeavingMember[]): LeaveOutcome[] {
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return members.map((member) => ({ ...member, error: "unknown_member" }));
     const outcomes = entry.group.leave(members, this.now);
-    this.#settle(entry);
+    this.#processEffects(entry);
     return outcomes;
   }
 
-  /** Runs `ask` on a group that is there, or is made when `mayMake` says so. */
+  /** Runs `operation` on the group. Creates a missing group if `createIfMissing` is set. */
   change(
     groupId: string,
-    mayMake: boolean,
-    ask: (group: ClassicGroup, ticket: RequestId, now: Now) => void,
-  ): Promise<DoneAnswer> {
-    if (this.#isEnded) return Promise.resolve(done("not_coordinator"));
-    const entry = mayMake ? this.#getOrMake(groupId) : this.#entries.get(groupId) ?? "unknown_group";
+    createIfMissing: boolean,
+    operation: (group: ClassicGroup, requestId: RequestId, now: Now) => void,
+  ): Promise<DoneResult> {
+    if (this.#isUnloaded) return Promise.resolve(done("not_coordinator"));
+    const entry = createIfMissing ? this.#getOrCreate(groupId) : this.#entries.get(groupId) ?? "unknown_group";
     if (typeof entry === "string") return Promise.resolve(done(entry));
-    return this.#ask(entry, done, (ticket, now) => ask(entry.group, ticket, now));
+    return this.#submit(entry, done, (requestId, now) => operation(entry.group, requestId, now));
   }
 
-  /** Deletes the positions of a topic that is gone, in every group. */
-  forget(topic: string): void {
-    for (const groupId of [...this.totals.groupsOf.get(topic) ?? []]) {
+  /** Deletes a deleted topic's committed offsets from every group. */
+  onTopicDeleted(topic: string): void {
+    for (const groupId of [...this.totals.groupsByTopic.get(topic) ?? []]) {
       const entry = this.#entries.get(groupId);
       if (entry === undefined) continue;
-      entry.group.forgetTopic(topic);
-      this.#settle(entry);
+      entry.group.onTopicDeleted(topic);
+      this.#processEffects(entry);
     }
   }
 
-  /** Deletes positions and groups whose time is over. */
+  /** Deletes expired offsets and groups. */
   expire(): void {
     const now = this.now;
     for (const entry of [...this.#entries.values()]) {
       entry.group.expire(now);
-      this.#settle(entry);
+      this.#processEffects(entry);
     }
   }
 
-  /** By both clocks, as the groups see them. */
   get now(): Now {
     const { clock } = this.#options;
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.nowMs() };
   }
 
-  // -- Its time -----------------------------------------------------------------------------------------------------
+  // -- Lifecycle ----------------------------------------------------------------------------------------------------
 
   restore(record: GroupRecord): void {
     this.#loadedGroup(record.group).restore(record, this.now);
@@ -186,7 +190,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   prepare(): Promise<void> {
-    return this.#options.confirmGone(this.#topicIds());
+    return this.#options.confirmDeletedTopics(this.#topicIds());
   }
 
   *#topicIds(): IterableIterator<string> {
@@ -195,106 +199,108 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     }
   }
 
-  begin(): void {
+  onLoaded(): void {
     for (const entry of [...this.#entries.values()]) {
-      entry.group.begin(this.now);
-      entry.group.forgetGone(this.#options.isGone);
-      this.#settle(entry);
+      entry.group.onLoaded(this.now);
+      entry.group.removeDeletedTopicOffsets(this.#options.isTopicDeleted);
+      this.#processEffects(entry);
     }
   }
 
-  /** Answers members that wait for others, and refuses further waits. Positions are taken until the log closes. */
+  /** Fails pending and future JoinGroup and SyncGroup requests. Offset commits are accepted until the log closes. */
   stop(): void {
     this.#isStopping = true;
     for (const entry of [...this.#entries.values()]) {
-      entry.group.endWaits("not_coordinator");
-      this.#settle(entry);
+      entry.group.failPendingRequests("not_coordinator");
+      this.#processEffects(entry);
       entry.timer?.();
       entry.timer = null;
       entry.timerMs = Infinity;
     }
   }
 
-  /** An append in flight may be stored or not: the next machine reads it from the log. */
-  end(): void {
-    this.#isEnded = true;
+  /** An in-flight append may or may not be committed. The next coordinator finds out when it replays the log. */
+  onUnloaded(): void {
+    this.#isUnloaded = true;
     for (const { timer } of this.#entries.values()) timer?.();
     this.#entries.clear();
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
+    const waiting = [...this.#pendingRequests.values()];
+    this.#pendingRequests.clear();
     for (const { fail } of waiting) fail("not_coordinator");
-    for (const ended of [...this.onEnd]) ended();
+    for (const listener of [...this.unloadListeners]) listener();
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #makeEntry(groupId: string): Entry {
+  #createEntry(groupId: string): Entry {
     return { group: new ClassicGroup(groupId, this.#options.settings, this.totals), timer: null, timerMs: Infinity };
   }
 
   /** Stored groups are loaded even if they exceed the limit on groups. */
   #loadedGroup(groupId: string): ClassicGroup {
     let entry = this.#entries.get(groupId);
-    if (entry === undefined) this.#entries.set(groupId, entry = this.#makeEntry(groupId));
+    if (entry === undefined) this.#entries.set(groupId, entry = this.#createEntry(groupId));
     return entry.group;
   }
 
-  #getOrMake(groupId: string): Entry | ErrorCode {
+  #getOrCreate(groupId: string): Entry | ErrorCode {
     const known = this.#entries.get(groupId);
     if (known !== undefined) return known;
     if (this.#options.isFull()) return "coordinator_unavailable";
-    const entry = this.#makeEntry(groupId);
+    const entry = this.#createEntry(groupId);
     this.#entries.set(groupId, entry);
     return entry;
   }
 
-  #ask<Answer extends GroupAnswer>(
+  #submit<Result extends GroupResult>(
     entry: Entry,
-    failure: (error: ErrorCode) => Answer,
-    ask: (ticket: RequestId, now: Now) => void,
-  ): Promise<Answer> {
-    const ticket = this.#nextTicket++;
+    failure: (error: ErrorCode) => Result,
+    operation: (requestId: RequestId, now: Now) => void,
+  ): Promise<Result> {
+    const requestId = this.#nextRequestId++;
     return new Promise((resolve) => {
-      const answer = (given: GroupAnswer): void => resolve(given as Answer);
-      this.#waiting.set(ticket, { answer, fail: (error) => resolve(failure(error)) });
-      ask(ticket, this.now);
-      this.#settle(entry);
+      const respond = (result: GroupResult): void => resolve(result as Result);
+      this.#pendingRequests.set(requestId, { respond, fail: (error) => resolve(failure(error)) });
+      operation(requestId, this.now);
+      this.#processEffects(entry);
     });
   }
 
-  /** Does what a group wants done, forgets it when nothing of it is left, and sets its timer. */
-  #settle(entry: Entry): void {
+  /**
+   * Fires the group's due timers and executes its effects. Then removes the group if it is unused, or rearms its timer.
+   */
+  #processEffects(entry: Entry): void {
     const { group } = entry;
     const now = this.now;
     while (group.deadlineMs <= now.monotonicMs) group.tick(now);
-    for (const effect of group.take()) {
-      if (effect.kind === "reply") this.#reply(effect.ticket, effect.answer);
+    for (const effect of group.drainEffects()) {
+      if (effect.kind === "reply") this.#reply(effect.requestId, effect.result);
       else this.#append(entry, effect.write, effect.records);
     }
-    if (group.isVacant) {
+    if (group.isRemovable) {
       if (this.#entries.get(group.groupId) === entry) this.#entries.delete(group.groupId);
       entry.timer?.();
       entry.timer = null;
     } else if (group.deadlineMs < entry.timerMs && !this.#isStopping) this.#schedule(entry);
   }
 
-  #reply(ticket: RequestId, answer: GroupAnswer): void {
-    const waiting = this.#waiting.get(ticket);
-    assert(waiting !== undefined, () => `Request ${ticket} of a group is answered twice`);
-    this.#waiting.delete(ticket);
-    waiting.answer(answer);
+  #reply(requestId: RequestId, result: GroupResult): void {
+    const waiting = this.#pendingRequests.get(requestId);
+    assert(waiting !== undefined, () => `Duplicate response to group request ${requestId}`);
+    this.#pendingRequests.delete(requestId);
+    waiting.respond(result);
   }
 
   #append(entry: Entry, write: number, records: readonly GroupRecord[]): void {
-    const settle = (failure: ErrorCode | null): void => {
-      // All waiting calls were answered.
-      if (this.#isEnded) return;
+    const onAppended = (failure: ErrorCode | null): void => {
+      // `onUnloaded` has already failed all pending requests.
+      if (this.#isUnloaded) return;
       if (failure === null) entry.group.invalidRecords.supersede(records);
       entry.group.appended(write, failure, this.now);
-      this.#settle(entry);
+      this.#processEffects(entry);
     };
     const acknowledged = this.#log.append(records);
-    acknowledged.then(() => settle(null), (thrown: unknown) => settle(writeFailure(asSentinelError(thrown))));
+    acknowledged.then(() => onAppended(null), (thrown: unknown) => onAppended(writeFailure(asSentinelError(thrown))));
   }
 
   #schedule(entry: Entry): void {
@@ -304,7 +310,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     entry.timer = this.#options.clock.after(Math.max(0, deadlineMs - this.now.monotonicMs), () => {
       entry.timer = null;
       entry.timerMs = Infinity;
-      this.#settle(entry);
+      this.#processEffects(entry);
     });
   }
 }
@@ -318,7 +324,9 @@ function validateAssignments({ assignments }: SyncRequest): ErrorCode | null {
   return bytes > LIMITS.groupAssignmentsBytesMax ? "invalid_request" : null;
 }
 
-/** The client's error for a failed append (CoordinatorRuntime.java): retry here, or find the coordinator again. */
+/**
+ * Maps a failed append to the client's error, as CoordinatorRuntime.java does: retry, or rediscover the coordinator.
+ */
 function writeFailure(error: SentinelError): ErrorCode {
   switch (error.code) {
     case "overloaded":

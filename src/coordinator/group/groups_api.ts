@@ -1,6 +1,6 @@
 /**
- * What a protocol may ask about consumer groups. Errors of one group or one partition are values in the answers, from
- * the one error table; only what is our own bug throws.
+ * The consumer group API used by the protocol handlers. Group-level and partition-level errors are returned as error
+ * codes. Only internal bugs throw.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Epoch, NodeId, Offset, TimestampMs } from "../../base/ids.ts";
@@ -19,19 +19,19 @@ import type {
   TopicPartition,
 } from "./types.ts";
 
-/** A join as a client sends it; ids are chosen by the coordinator. */
+/** A JoinGroup request as the client sends it. The coordinator generates new member ids. */
 export type JoinGroupRequest = Omit<JoinRequest, "newMemberId">;
 
-/** One position that a client wants kept. */
+/** An offset to commit. */
 export interface CommitPartition extends TopicPartition {
   readonly offset: Offset;
-  /** −1: not known. */
+  /** −1 if unknown. */
   readonly leaderEpoch: Epoch;
   readonly metadata: string;
 }
 
 export interface CommitOptions {
-  /** How long these positions are kept, instead of the group's retention (OffsetCommit v2–4); −1: by it. */
+  /** Overrides the offset retention for these offsets (OffsetCommit v2–4). −1 uses the default. */
   readonly retentionMs?: number;
 }
 
@@ -39,10 +39,10 @@ export interface PartitionOutcome extends TopicPartition {
   readonly error: ErrorCode | null;
 }
 
-/** A position that was asked for; `committed` is null where there is none. */
+/** The result for one partition. `committed` is null if it has no committed offset. */
 export interface FetchedOffset extends TopicPartition {
   readonly committed: CommittedOffset | null;
-  /** The caller may not know of this topic. */
+  /** Set if the caller is not authorized to describe the topic. */
   readonly error?: ErrorCode;
 }
 
@@ -51,13 +51,13 @@ export interface FetchedOffsets {
   readonly offsets: readonly FetchedOffset[];
 }
 
-/** How far a group is behind in one partition. */
+/** A group's lag on one partition. */
 export interface GroupLag extends TopicPartition {
   readonly groupId: string;
   readonly offset: Offset;
   readonly end: Offset;
   readonly lag: number;
-  /** When the committed offset last changed. For one from before the start: when it was last committed. */
+  /** When the committed offset last changed. For an offset loaded from the log, the time of its last commit. */
   readonly advancedMs: TimestampMs;
 }
 
@@ -72,57 +72,60 @@ export interface FetchOffsetsOptions {
 }
 
 export interface GroupsApi {
-  /** Records for workers that are no members. */
+  /** Work queues, for workers that are not group members. */
   readonly leases: LeasesApi;
 
   /**
-   * Makes the offsets topic if there is none, and says why the group's coordinator cannot be used, or null. A client asks
-   * this first; every other call does the same by itself.
+   * Creates the offsets topic if needed. Returns why the group's coordinator is unavailable, or null. Clients trigger
+   * this first; joins, syncs and commits also call it themselves.
    */
   prepare(groupId: string): Promise<ErrorCode | null>;
-  /** The node that coordinates the group, once there is an offsets topic; null: none is known now. */
+  /** The node that coordinates the group, or null if it is unknown or the offsets topic does not exist yet. */
   coordinatorOf(groupId: string): NodeId | null;
-  /** Resolves when the group's records are read, if they are being read. */
+  /** Resolves when the group's coordinator is no longer loading. */
   whenLoaded(groupId: string): Promise<void>;
 
-  /** Waits for the rebalance to end. */
+  /** Resolves when the join phase of the rebalance completes. */
   join(groupId: string, request: JoinGroupRequest): Promise<JoinResult>;
   /** Waits for the leader's assignment to be durable. */
   sync(groupId: string, request: SyncRequest): Promise<SyncResult>;
-  heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null>;
+  heartbeat(groupId: string, identity: MemberIdentity): Promise<ErrorCode | null>;
   leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]>;
 
-  /** Durable when it resolves; outcomes in the order given. `unknown_group` where a member names an unknown group. */
+  /**
+   * Resolves once the offsets are durable, with results in request order. Returns `unknown_group` if a member commits
+   * to a group that does not exist.
+   */
   commitOffsets(
     groupId: string,
-    claim: MemberIdentity,
+    identity: MemberIdentity,
     partitions: readonly CommitPartition[],
     options?: CommitOptions,
   ): Promise<PartitionOutcome[]>;
-  /** `partitions` null: all that have a position, sorted. A group that does not exist has none. */
+  /** If `partitions` is null, returns all committed offsets, sorted. An unknown group has no offsets. */
   fetchOffsets(
     groupId: string,
     partitions: readonly TopicPartition[] | null,
     options?: FetchOffsetsOptions,
   ): Promise<FetchedOffsets>;
-  /** The whole call's error, or each partition's. */
+  /** Returns a group-level error, or one result per partition. */
   deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | PartitionOutcome[]>;
 
-  /** Sorted by id. `coordinator_loading` while any group may be missing. */
+  /** Sorted by group id. Returns `coordinator_loading` while the list could be incomplete. */
   list(): Promise<GroupList>;
-  /** Null: there is no such group. */
+  /** Returns null if the group does not exist. */
   describe(groupId: string): Promise<ErrorCode | GroupDescription | null>;
   delete(groupId: string): Promise<ErrorCode | null>;
 
-  /** Of each partition with a position whose topic exists. */
+  /** The lag on every existing partition for which the group has a committed offset. */
   lags(groupId: string): Promise<readonly GroupLag[]>;
-  /** The same of all groups that this node coordinates, in the order in which they came. */
+  /** Like `lags`, for all groups that this node coordinates, in creation order. */
   ownLags(): IterableIterator<GroupLag>;
-  /** How many positions these groups have, without a check of rights. */
+  /** The number of committed offsets in the groups that this node coordinates. Not filtered by ACLs. */
   readonly ownPositions: number;
   /**
-   * For how long, in milliseconds, the first record of each has been there that the group has not committed: 0 where there
-   * is none. It reads the log, for at most `groupLagReadsMax` of them. Null: not known.
+   * For each entry, the age in milliseconds of the first uncommitted record: 0 if there is no lag, null if unknown.
+   * Reads the log for at most `groupLagReadsMax` entries.
    */
   lagsMs(lags: readonly GroupLag[]): Promise<(number | null)[]>;
 }

@@ -1,4 +1,4 @@
-/** How far groups are behind in time. */
+/** Consumer lag, measured in time and in offsets. */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
@@ -8,15 +8,15 @@ import type { PartitionStateSource } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { GroupLag } from "./groups_api.ts";
 
-/** Offsets of one partition whose time is remembered: about one for each group that reads it. */
-const KNOWN_OFFSETS_MAX = 64;
+/** The number of cached offset timestamps per partition. Each consuming group needs about one. */
+const CACHED_OFFSETS_MAX = 64;
 
-/** Looks up when the first record came that a group has not committed: the newest time of its batch. */
+/** Looks up the time of a group's first uncommitted record, using the max timestamp of its batch. */
 export class TimeLag {
   readonly #topics: TopicRegistry;
   readonly #clock: Clock;
-  /** A group that stands still is asked about again and again. */
-  readonly #known = new WeakMap<Replica, Map<Offset, TimestampMs>>();
+  /** Caches timestamps, because the same offset is looked up repeatedly while a group is stalled. */
+  readonly #timestampCache = new WeakMap<Replica, Map<Offset, TimestampMs>>();
 
   constructor(topics: TopicRegistry, clock: Clock) {
     this.#topics = topics;
@@ -34,7 +34,7 @@ export class TimeLag {
         continue;
       }
       const first = Math.max(offset, replica.startOffset);
-      let timestamp = this.#known.get(replica)?.get(first) ?? null;
+      let timestamp = this.#timestampCache.get(replica)?.get(first) ?? null;
       if (timestamp === null && readsLeft > 0) {
         readsLeft -= 1;
         timestamp = await this.#read(replica, first);
@@ -44,28 +44,28 @@ export class TimeLag {
     return found;
   }
 
-  /** Null: the partition cannot be read, or its records have no time. */
+  /** Returns null if the partition is unreadable or the batch has no timestamp. */
   async #read(replica: Replica, offset: Offset): Promise<TimestampMs | null> {
-    // Metrics must not wait for a bucket: they are how one learns that it fails.
-    if (replica.past && offset < replica.past.localStartOffset) return replica.past.timestampNear(offset);
+    // Metrics must not block on the object store, because operators rely on them to detect its outages.
+    if (replica.remote && offset < replica.remote.localStartOffset) return replica.remote.timestampNear(offset);
     try {
       const [batch] = await readVisible(replica, offset, 1);
       if (batch === undefined || batch.maxTimestamp < 0) return null;
-      let known = this.#known.get(replica);
-      if (known === undefined || known.size >= KNOWN_OFFSETS_MAX) {
-        known = new Map();
-        this.#known.set(replica, known);
+      let cache = this.#timestampCache.get(replica);
+      if (cache === undefined || cache.size >= CACHED_OFFSETS_MAX) {
+        cache = new Map();
+        this.#timestampCache.set(replica, cache);
       }
-      known.set(offset, batch.maxTimestamp);
+      cache.set(offset, batch.maxTimestamp);
       return batch.maxTimestamp;
     } catch {
-      // The partition is offline, or the offset was trimmed meanwhile; both are told elsewhere.
+      // The partition is offline, or the offset was trimmed concurrently. Both are reported separately.
       return null;
     }
   }
 }
 
-/** A coordinator knows the positions, and the leaders where their partitions end: it may have no replica of them. */
+/** Recomputes lags from the leaders' high watermarks, because the coordinator may have no replica of the partitions. */
 export async function withLeaderEndOffsets(
   broker: PartitionStateSource,
   lags: readonly GroupLag[],

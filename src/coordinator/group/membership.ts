@@ -1,6 +1,6 @@
 /**
- * Joining, syncing, saying that one lives, leaving: what members of a classic group ask, decided by the group's state
- * (GroupMetadataManager.java, classicGroupJoin, …Sync, …Heartbeat, …Leave).
+ * Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup for a classic group, according to the group's state
+ * (GroupMetadataManager.java: classicGroupJoin, …Sync, …Heartbeat, …Leave).
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -24,62 +24,65 @@ import type { GroupRebalance } from "./rebalance.ts";
 
 export class GroupMembership {
   readonly #settings: GroupSettings;
-  readonly #outbox: GroupEffects;
+  readonly #effects: GroupEffects;
   readonly #rebalance: GroupRebalance;
   /** The generation whose assignment is being stored. */
-  #assigning = -1;
+  #assigningGeneration = -1;
 
-  constructor(settings: GroupSettings, outbox: GroupEffects, rebalance: GroupRebalance) {
+  constructor(settings: GroupSettings, effects: GroupEffects, rebalance: GroupRebalance) {
     this.#settings = settings;
-    this.#outbox = outbox;
+    this.#effects = effects;
     this.#rebalance = rebalance;
   }
 
-  join(request: JoinRequest, ticket: RequestId, now: Now): void {
-    const fault = this.#joinFault(request);
-    if (fault !== null) return this.#outbox.reply(ticket, joinFailure(fault, request.memberId));
+  join(request: JoinRequest, requestId: RequestId, now: Now): void {
+    const error = this.#validateJoin(request);
+    if (error !== null) return this.#effects.reply(requestId, joinFailure(error, request.memberId));
     // Only dynamic members get a pending id. Accepting one with an instance id could add that instance twice.
-    const isPending = request.instanceId === null && this.#rebalance.roster.pending.has(request.memberId);
-    if (request.memberId === "") this.#joinNew(request, ticket, now);
-    else if (isPending) this.#add(request, request.memberId, ticket, now);
-    else this.#rejoin(request, ticket, now);
+    const isPending = request.instanceId === null && this.#rebalance.memberTable.pending.has(request.memberId);
+    if (request.memberId === "") this.#joinNew(request, requestId, now);
+    else if (isPending) this.#add(request, request.memberId, requestId, now);
+    else this.#rejoin(request, requestId, now);
   }
 
-  sync(request: SyncRequest, ticket: RequestId, now: Now): void {
-    const fault = this.#syncFault(request);
-    if (fault !== null) return this.#outbox.reply(ticket, syncFailure(fault));
-    const member = this.#rebalance.roster.members.get(request.memberId)!;
+  sync(request: SyncRequest, requestId: RequestId, now: Now): void {
+    const error = this.#validateSync(request);
+    if (error !== null) return this.#effects.reply(requestId, syncFailure(error));
+    const member = this.#rebalance.memberTable.members.get(request.memberId)!;
     if (this.#state === "Stable") {
-      this.#rebalance.synced(member);
-      this.#rebalance.touch(member, now);
-      return this.#replySync(member, ticket);
+      this.#rebalance.onSynced(member);
+      this.#rebalance.renewSession(member, now);
+      return this.#replySync(member, requestId);
     }
-    if (member.parkedSync !== null) this.#outbox.reply(member.parkedSync, syncFailure("rebalance_in_progress"));
-    member.parkedSync = ticket;
-    this.#rebalance.synced(member);
-    if (this.#rebalance.roster.leaderId === member.memberId && this.#assigning !== this.#rebalance.generation) {
+    if (member.pendingSync !== null) this.#effects.reply(member.pendingSync, syncFailure("rebalance_in_progress"));
+    member.pendingSync = requestId;
+    this.#rebalance.onSynced(member);
+    if (
+      this.#rebalance.memberTable.leaderId === member.memberId &&
+      this.#assigningGeneration !== this.#rebalance.generation
+    ) {
       this.#assign(request.assignments, now);
     }
   }
 
-  /** The error that a heartbeat is answered with, or null. */
-  heartbeat(claim: MemberIdentity, now: Now): ErrorCode | null {
-    const fault = this.#claimFault(claim);
-    if (fault !== null) return fault;
-    this.#rebalance.touch(this.#rebalance.roster.members.get(claim.memberId)!, now);
+  /** Returns the error code for the Heartbeat response, or null. */
+  heartbeat(identity: MemberIdentity, now: Now): ErrorCode | null {
+    const error = this.#validateIdentity(identity);
+    if (error !== null) return error;
+    this.#rebalance.renewSession(this.#rebalance.memberTable.members.get(identity.memberId)!, now);
     return this.#state === "PreparingRebalance" ? "rebalance_in_progress" : null;
   }
 
-  /** Each member's outcome, in the order given. A static one may leave by its instance id alone (KIP-345). */
+  /** Returns one result per member, in request order. A static member can leave by instance id alone (KIP-345). */
   leave(members: readonly LeavingMember[], now: Now): LeaveOutcome[] {
     const outcomes = members.map((leaving) => ({ ...leaving, error: this.#leaveOne(leaving) }));
-    if (outcomes.some(({ error }) => error === null)) this.#rebalance.afterDrop(now);
+    if (outcomes.some(({ error }) => error === null)) this.#rebalance.onMemberRemoved(now);
     return outcomes;
   }
 
   // -- Joining ------------------------------------------------------------------------------------------------------
 
-  #joinFault(request: JoinRequest): ErrorCode | null {
+  #validateJoin(request: JoinRequest): ErrorCode | null {
     const { sessionTimeoutMs, memberId, protocolType, protocols } = request;
     const { groupMinSessionTimeoutMs, groupMaxSessionTimeoutMs } = this.#settings;
     if (sessionTimeoutMs < groupMinSessionTimeoutMs || sessionTimeoutMs > groupMaxSessionTimeoutMs) {
@@ -87,46 +90,46 @@ export class GroupMembership {
     }
     if (this.#state === "Dead") return "coordinator_unavailable";
     if (!this.#hasCapacityFor(memberId)) {
-      this.#rebalance.roster.pending.delete(memberId);
+      this.#rebalance.memberTable.pending.delete(memberId);
       return "group_full";
     }
     if (protocolType === "" || protocols.length === 0) return "inconsistent_group_protocol";
     if (this.#state !== "Empty") {
-      const { roster } = this.#rebalance;
-      if (protocolType !== this.#rebalance.protocolType || !roster.supports(protocols)) {
+      const { memberTable } = this.#rebalance;
+      if (protocolType !== this.#rebalance.protocolType || !memberTable.supports(protocols)) {
         return "inconsistent_group_protocol";
       }
     }
-    return isWithinBounds(request) ? null : "invalid_request";
+    return isWithinLimits(request) ? null : "invalid_request";
   }
 
   #hasCapacityFor(memberId: string): boolean {
-    const { roster } = this.#rebalance;
-    if (memberId === "" && roster.pending.size >= LIMITS.groupPendingMembersMax) return false;
+    const { memberTable } = this.#rebalance;
+    if (memberId === "" && memberTable.pending.size >= LIMITS.groupPendingMembersMax) return false;
     const { groupMaxSize } = this.#settings;
-    const member = roster.members.get(memberId);
+    const member = memberTable.members.get(memberId);
     if (this.#state === "PreparingRebalance") {
-      return (member !== undefined && member.parkedJoin !== null) || roster.awaitingJoin < groupMaxSize;
+      return (member !== undefined && member.pendingJoin !== null) || memberTable.awaitingJoin < groupMaxSize;
     }
-    return member !== undefined || roster.size < groupMaxSize;
+    return member !== undefined || memberTable.size < groupMaxSize;
   }
 
-  #joinNew(request: JoinRequest, ticket: RequestId, now: Now): void {
+  #joinNew(request: JoinRequest, requestId: RequestId, now: Now): void {
     const { instanceId, newMemberId } = request;
     if (instanceId !== null) {
-      const known = this.#rebalance.roster.memberOfInstance(instanceId);
-      if (known === undefined) this.#add(request, newMemberId, ticket, now);
-      else this.#replaceStatic(known, request, ticket, now);
+      const known = this.#rebalance.memberTable.memberOfInstance(instanceId);
+      if (known === undefined) this.#add(request, newMemberId, requestId, now);
+      else this.#replaceStatic(known, request, requestId, now);
     } else if (request.requiresKnownMemberId) {
-      this.#rebalance.expect(newMemberId, request.sessionTimeoutMs, now);
-      this.#outbox.reply(ticket, joinFailure("member_id_required", newMemberId));
-    } else this.#add(request, newMemberId, ticket, now);
+      this.#rebalance.addPendingMember(newMemberId, request.sessionTimeoutMs, now);
+      this.#effects.reply(requestId, joinFailure("member_id_required", newMemberId));
+    } else this.#add(request, newMemberId, requestId, now);
   }
 
-  #add(request: JoinRequest, memberId: string, ticket: RequestId, now: Now): void {
-    if (this.#rebalance.roster.size === 0) this.#rebalance.protocolType = request.protocolType;
+  #add(request: JoinRequest, memberId: string, requestId: RequestId, now: Now): void {
+    if (this.#rebalance.memberTable.size === 0) this.#rebalance.protocolType = request.protocolType;
     const { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request;
-    const parkedJoin = { ticket, supportsSkippingAssignment: request.supportsSkippingAssignment };
+    const pendingJoin = { requestId, supportsSkippingAssignment: request.supportsSkippingAssignment };
     this.#rebalance.add({
       memberId,
       instanceId,
@@ -138,75 +141,78 @@ export class GroupMembership {
       assignment: NO_BYTES,
       sessionDeadlineMs: Infinity,
       isNew: true,
-      parkedJoin,
-      parkedSync: null,
+      pendingJoin,
+      pendingSync: null,
     }, now);
   }
 
-  #rejoin(request: JoinRequest, ticket: RequestId, now: Now): void {
-    const { roster } = this.#rebalance;
-    const fault = roster.claimFault(request.memberId, request.instanceId);
-    if (fault !== null) return this.#outbox.reply(ticket, joinFailure(fault, request.memberId));
-    const member = roster.members.get(request.memberId)!;
+  #rejoin(request: JoinRequest, requestId: RequestId, now: Now): void {
+    const { memberTable } = this.#rebalance;
+    const error = memberTable.validateMember(request.memberId, request.instanceId);
+    if (error !== null) return this.#effects.reply(requestId, joinFailure(error, request.memberId));
+    const member = memberTable.members.get(request.memberId)!;
     const isSame = hasSameProtocols(member.protocols, request.protocols);
-    // The leader asks again when it wants to assign anew: partitions were added, or a cooperative round goes on.
+    // The leader rejoins to trigger a new assignment, after partitions were added or during a cooperative rebalance.
     const needsRebalance = this.#state === "PreparingRebalance" || !isSame ||
-      (this.#state === "Stable" && roster.leaderId === member.memberId);
+      (this.#state === "Stable" && memberTable.leaderId === member.memberId);
     if (!needsRebalance) {
-      this.#rebalance.touch(member, now);
-      return this.#outbox.reply(ticket, this.#rebalance.joinAnswer(member));
+      this.#rebalance.renewSession(member, now);
+      return this.#effects.reply(requestId, this.#rebalance.joinResult(member));
     }
-    this.#update(member, request, ticket, now);
-    this.#rebalance.startOrGoOn(now);
+    this.#update(member, request, requestId, now);
+    this.#rebalance.startOrContinue(now);
   }
 
-  #update(member: GroupMember, request: JoinRequest, ticket: RequestId, now: Now): void {
-    this.#rebalance.roster.setProtocols(member, request.protocols);
+  #update(member: GroupMember, request: JoinRequest, requestId: RequestId, now: Now): void {
+    this.#rebalance.memberTable.setProtocols(member, request.protocols);
     member.clientId = request.clientId;
     member.clientHost = request.clientHost;
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
-    this.#rebalance.touch(member, now);
+    this.#rebalance.renewSession(member, now);
     const { supportsSkippingAssignment } = request;
-    this.#rebalance.park(member, { ticket, supportsSkippingAssignment });
+    this.#rebalance.setPendingJoin(member, { requestId, supportsSkippingAssignment });
   }
 
-  /** A static member is back and does not know its old id: the same place under a new one (KIP-345). */
-  #replaceStatic(old: GroupMember, request: JoinRequest, ticket: RequestId, now: Now): void {
-    const previousLeader = this.#rebalance.roster.leaderId;
-    this.#rebalance.endWaits(old, "member_fenced");
+  /** A static member rejoined without its member id. It keeps its place in the group under a new id (KIP-345). */
+  #replaceStatic(old: GroupMember, request: JoinRequest, requestId: RequestId, now: Now): void {
+    const previousLeader = this.#rebalance.memberTable.leaderId;
+    this.#rebalance.failPendingRequests(old, "member_fenced");
     const before: GroupMember = { ...old };
-    const member = this.#rebalance.roster.replace(old, request.newMemberId);
-    this.#update(member, request, ticket, now);
+    const member = this.#rebalance.memberTable.replace(old, request.newMemberId);
+    this.#update(member, request, requestId, now);
     const staysStable = this.#state === "Stable" &&
-      this.#rebalance.roster.selectProtocol() === this.#rebalance.protocolName;
-    if (!staysStable) return this.#rebalance.startOrGoOn(now);
+      this.#rebalance.memberTable.selectProtocol() === this.#rebalance.protocolName;
+    if (!staysStable) return this.#rebalance.startOrContinue(now);
     const { generation } = this.#rebalance;
-    this.#outbox.append([this.#rebalance.record(now)], (failure) => {
+    this.#effects.append([this.#rebalance.record(now)], (failure) => {
       if (this.#rebalance.generation !== generation || this.#state !== "Stable") return;
-      if (this.#rebalance.roster.members.get(member.memberId) !== member || member.parkedJoin?.ticket !== ticket) {
+      if (
+        this.#rebalance.memberTable.members.get(member.memberId) !== member ||
+        member.pendingJoin?.requestId !== requestId
+      ) {
         return;
       }
       if (failure !== null) return this.#rollBack(member, before, failure);
-      this.#rebalance.roster.unpark(member);
-      const answer = this.#rebalance.joinAnswer(member);
+      this.#rebalance.memberTable.removePendingJoin(member);
+      const result = this.#rebalance.joinResult(member);
       const { supportsSkippingAssignment } = request;
-      const isLeader = this.#rebalance.roster.leaderId === member.memberId;
-      // An older client that finds itself leader would assign anew, though nothing has changed: it is told the old id.
-      this.#outbox.reply(
-        ticket,
+      const isLeader = this.#rebalance.memberTable.leaderId === member.memberId;
+      // An older client would needlessly reassign if it saw itself as the leader, so report the previous leader id.
+      this.#effects.reply(
+        requestId,
         supportsSkippingAssignment
-          ? { ...answer, skipAssignment: isLeader }
-          : { ...answer, leader: previousLeader ?? "", members: [] },
+          ? { ...result, skipAssignment: isLeader }
+          : { ...result, leader: previousLeader ?? "", members: [] },
       );
     });
   }
 
-  /** The new id could not be stored: the old one counts, which is what the log says. */
+  /** Restores the old member id, which is still the one in the log, after the new id could not be stored. */
   #rollBack(member: GroupMember, before: GroupMember, failure: ErrorCode): void {
-    this.#rebalance.endWaits(member, failure);
-    const restored = this.#rebalance.roster.replace(member, before.memberId);
-    this.#rebalance.roster.setProtocols(restored, before.protocols);
+    this.#rebalance.failPendingRequests(member, failure);
+    const restored = this.#rebalance.memberTable.replace(member, before.memberId);
+    this.#rebalance.memberTable.setProtocols(restored, before.protocols);
     restored.clientId = before.clientId;
     restored.clientHost = before.clientHost;
     restored.sessionTimeoutMs = before.sessionTimeoutMs;
@@ -215,49 +221,49 @@ export class GroupMembership {
 
   // -- Syncing and leaving ------------------------------------------------------------------------------------------
 
-  #claimFault(claim: MemberIdentity): ErrorCode | null {
+  #validateIdentity(identity: MemberIdentity): ErrorCode | null {
     if (this.#state === "Dead") return "coordinator_unavailable";
-    const fault = this.#rebalance.roster.claimFault(claim.memberId, claim.instanceId);
-    if (fault !== null) return fault;
-    return claim.generation === this.#rebalance.generation ? null : "illegal_generation";
+    const error = this.#rebalance.memberTable.validateMember(identity.memberId, identity.instanceId);
+    if (error !== null) return error;
+    return identity.generation === this.#rebalance.generation ? null : "illegal_generation";
   }
 
-  #syncFault(request: SyncRequest): ErrorCode | null {
-    const fault = this.#claimFault(request);
-    if (fault !== null) return fault;
+  #validateSync(request: SyncRequest): ErrorCode | null {
+    const error = this.#validateIdentity(request);
+    if (error !== null) return error;
     const { protocolType, protocolName } = request;
-    const isOther = (protocolType !== null && protocolType !== this.#rebalance.protocolType) ||
+    const isMismatch = (protocolType !== null && protocolType !== this.#rebalance.protocolType) ||
       (protocolName !== null && protocolName !== this.#rebalance.protocolName);
-    if (isOther) return "inconsistent_group_protocol";
+    if (isMismatch) return "inconsistent_group_protocol";
     return this.#state === "PreparingRebalance" ? "rebalance_in_progress" : null;
   }
 
-  /** Stores what the leader decided; only then is it told to anyone. */
+  /** Stores the leader's assignment, and sends it to the members only after it is committed. */
   #assign(assignments: ReadonlyMap<string, Uint8Array>, now: Now): void {
     const { generation } = this.#rebalance;
-    this.#assigning = generation;
-    this.#outbox.append([this.#rebalance.record(now, assignments)], (failure, later) => {
+    this.#assigningGeneration = generation;
+    this.#effects.append([this.#rebalance.record(now, assignments)], (failure, later) => {
       if (failure === null) this.#rebalance.isStored = true;
       if (this.#state !== "CompletingRebalance" || this.#rebalance.generation !== generation) return;
       if (failure !== null) {
-        this.#rebalance.endSyncs(failure);
+        this.#rebalance.failPendingSyncs(failure);
         return this.#rebalance.start(later);
       }
-      this.#rebalance.enter("Stable", later);
-      for (const member of this.#rebalance.roster.members.values()) {
+      this.#rebalance.transitionTo("Stable", later);
+      for (const member of this.#rebalance.memberTable.members.values()) {
         member.assignment = assignments.get(member.memberId) ?? NO_BYTES;
-        if (member.parkedSync === null) continue;
-        this.#replySync(member, member.parkedSync);
-        member.parkedSync = null;
-        this.#rebalance.synced(member);
-        this.#rebalance.touch(member, later);
+        if (member.pendingSync === null) continue;
+        this.#replySync(member, member.pendingSync);
+        member.pendingSync = null;
+        this.#rebalance.onSynced(member);
+        this.#rebalance.renewSession(member, later);
       }
     });
   }
 
-  #replySync(member: GroupMember, ticket: RequestId): void {
+  #replySync(member: GroupMember, requestId: RequestId): void {
     const { protocolType, protocolName } = this.#rebalance;
-    this.#outbox.reply(ticket, {
+    this.#effects.reply(requestId, {
       kind: "sync",
       error: null,
       protocolType,
@@ -267,18 +273,18 @@ export class GroupMembership {
   }
 
   #leaveOne({ memberId, instanceId }: LeavingMember): ErrorCode | null {
-    const { roster } = this.#rebalance;
+    const { memberTable } = this.#rebalance;
     if (this.#state === "Dead") return "coordinator_unavailable";
     if (memberId === "" && instanceId !== null) {
-      const member = roster.memberOfInstance(instanceId);
+      const member = memberTable.memberOfInstance(instanceId);
       if (member === undefined) return "unknown_member";
-      this.#rebalance.drop(member);
+      this.#rebalance.removeMember(member);
       return null;
     }
-    if (roster.pending.delete(memberId)) return null;
-    const fault = roster.claimFault(memberId, instanceId);
-    if (fault === null) this.#rebalance.drop(roster.members.get(memberId)!);
-    return fault;
+    if (memberTable.pending.delete(memberId)) return null;
+    const error = memberTable.validateMember(memberId, instanceId);
+    if (error === null) this.#rebalance.removeMember(memberTable.members.get(memberId)!);
+    return error;
   }
 
   get #state(): GroupState {
@@ -286,8 +292,8 @@ export class GroupMembership {
   }
 }
 
-/** Names and metadata of one member, against what it makes the group's record weigh. */
-function isWithinBounds({ memberId, instanceId, clientId, protocolType, protocols }: JoinRequest): boolean {
+/** Checks a member's names and metadata against the limits that bound the size of the group metadata record. */
+function isWithinLimits({ memberId, instanceId, clientId, protocolType, protocols }: JoinRequest): boolean {
   const { groupNameBytesMax, groupProtocolsMax, groupMemberBytesMax } = LIMITS;
   const names = [memberId, instanceId ?? "", clientId, protocolType, ...protocols.map(({ name }) => name)];
   if (protocols.length > groupProtocolsMax || instanceId === "") return false;

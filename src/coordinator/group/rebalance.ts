@@ -1,15 +1,15 @@
 /**
- * How the members of a group come to a new generation (GroupMetadataManager.java, the classic half): who is waited for,
- * for how long, who is dropped. A pure machine: time comes in, what it wants done goes to the outbox.
+ * The rebalance protocol of a classic group (GroupMetadataManager.java): which members to wait for, how long, and which
+ * to evict. A pure state machine: time is passed in, and effects go to `GroupEffects`.
  *
- * Empty → PreparingRebalance: waiting for joins → CompletingRebalance: waiting for the leader's assignment → Stable; from
- * each of the last two back to PreparingRebalance when someone comes, goes or changes; Empty when nobody is left.
+ * Empty → PreparingRebalance (awaiting joins) → CompletingRebalance (awaiting the leader's assignment) → Stable. The
+ * last two return to PreparingRebalance when a member joins, leaves or changes. A group without members becomes Empty.
  *
  * Invariants (`assertInvariants`):
- * - the generation never goes down
- * - a join is parked only while joins are collected, or while a static member's new id is being stored
- * - a sync is parked only while the assignment is awaited
- * - Empty and Dead have no members; CompletingRebalance and Stable have some, and a protocol
+ * - the generation never decreases
+ * - a JoinGroup is pending only during the join phase, or while a static member's new id is being stored
+ * - a SyncGroup is pending only in CompletingRebalance
+ * - Empty and Dead have no members; CompletingRebalance and Stable have members and a protocol
  */
 import { assert } from "../../base/assert.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -35,15 +35,15 @@ import {
   storedMember,
 } from "./group_members.ts";
 
-/** The first rebalance of an empty group, which waits for others to come (KIP-134). */
+/** The initial rebalance delay, during which an empty group waits for more members (KIP-134). */
 interface InitialDelay {
-  /** How much longer it may be put off. */
+  /** How much longer the delay can be extended. */
   remainingMs: number;
-  /** Somebody came since the delay began: it is put off once more. */
-  hasNewcomer: boolean;
+  /** A member joined during the current delay, so the delay is extended again. */
+  hasNewMember: boolean;
 }
 
-/** What a tombstone leaves. */
+/** The state after a group tombstone. */
 const NO_GROUP: StoredGroup = {
   protocolType: "",
   generation: 0,
@@ -54,36 +54,38 @@ const NO_GROUP: StoredGroup = {
 };
 
 export class GroupRebalance {
-  readonly roster = new GroupMembers();
+  readonly memberTable = new GroupMembers();
   readonly #groupId: string;
   readonly #settings: GroupSettings;
-  readonly #outbox: GroupEffects;
+  readonly #effects: GroupEffects;
   #state: GroupState = "Empty";
   #stateTimestampMs = -1;
   #generation = 0;
   protocolType: string | null = null;
-  /** The log holds a record of the group itself: its end needs a tombstone. */
+  /** The log contains a metadata record for this group, so deleting the group requires a tombstone. */
   isStored = false;
   #protocolName: string | null = null;
   #initial: InitialDelay | null = null;
   #joinDeadlineMs = Infinity;
   #syncDeadlineMs = Infinity;
-  /** Members that have not asked for this generation's assignment. */
+  /** The members that have not sent SyncGroup for this generation. */
   readonly #unsynced = new Set<string>();
-  /** No deadline is before it. Members move theirs up all the time; then it is early, never late. */
+  /**
+   * A lower bound on all deadlines. Heartbeats extend sessions without updating it, so it can be early but never late.
+   */
   #deadlineMs = Infinity;
 
-  constructor(groupId: string, settings: GroupSettings, outbox: GroupEffects) {
+  constructor(groupId: string, settings: GroupSettings, effects: GroupEffects) {
     this.#groupId = groupId;
     this.#settings = settings;
-    this.#outbox = outbox;
+    this.#effects = effects;
   }
 
   get state(): GroupState {
     return this.#state;
   }
 
-  /** When the state last changed, by the wall clock; −1 never. */
+  /** The wall-clock time of the last state change, or −1 if there was none. */
   get stateTimestampMs(): number {
     return this.#stateTimestampMs;
   }
@@ -96,132 +98,141 @@ export class GroupRebalance {
     return this.#protocolName;
   }
 
-  /** When `tick` is to be called, at the latest. */
+  /** The latest time at which `tick` must be called. */
   get deadlineMs(): number {
     return this.#deadlineMs;
   }
 
-  enter(state: GroupState, now: Now): void {
+  transitionTo(state: GroupState, now: Now): void {
     this.#state = state;
     this.#stateTimestampMs = now.wallMs;
   }
 
-  /** As the log knew it; null: as if it had never been. */
+  /** Restores the stored group metadata. Null resets the group to its initial state. */
   restore(value: StoredGroup | null, now: Now): void {
     const stored = value ?? NO_GROUP;
     this.isStored = value !== null;
-    for (const member of [...this.roster.members.values()]) this.roster.remove(member);
+    for (const member of [...this.memberTable.members.values()]) this.memberTable.remove(member);
     this.#state = stored.members.length === 0 ? "Empty" : "Stable";
     this.#stateTimestampMs = stored.stateTimestampMs;
     this.#generation = stored.generation;
     this.protocolType = stored.protocolType === "" ? null : stored.protocolType;
     this.#protocolName = stored.protocol;
     for (const member of stored.members) {
-      this.roster.add(restoredMember(member, stored.protocol, now.monotonicMs));
+      this.memberTable.add(restoredMember(member, stored.protocol, now.monotonicMs));
       this.#arm(now.monotonicMs + member.sessionTimeoutMs);
     }
-    if (stored.leader !== null && this.roster.members.has(stored.leader)) this.roster.leaderId = stored.leader;
+    if (stored.leader !== null && this.memberTable.members.has(stored.leader)) {
+      this.memberTable.leaderId = stored.leader;
+    }
   }
 
-  /** A member has said something. */
-  touch(member: GroupMember, now: Now): void {
+  /** Restarts a member's session timer. */
+  renewSession(member: GroupMember, now: Now): void {
     this.#expireAfter(member, member.sessionTimeoutMs, now);
   }
 
-  /** An id was given out; unless it is used, it is forgotten after the session time-out. */
-  expect(memberId: string, sessionTimeoutMs: number, now: Now): void {
+  /** Registers a pending member id, which expires unless a member joins with it within the session timeout. */
+  addPendingMember(memberId: string, sessionTimeoutMs: number, now: Now): void {
     const deadlineMs = now.monotonicMs + sessionTimeoutMs;
-    this.roster.pending.set(memberId, deadlineMs);
+    this.memberTable.pending.set(memberId, deadlineMs);
     this.#arm(deadlineMs);
   }
 
-  /** A newcomer, whose join is parked. */
+  /** Adds a new member with a pending JoinGroup. */
   add(member: GroupMember, now: Now): void {
-    this.roster.add(member);
-    // The longest wait for a rebalance: the client is gone by then.
+    this.memberTable.add(member);
+    // Limit how long a new member waits for the rebalance. The client will have given up by then.
     this.#expireAfter(member, LIMITS.groupNewMemberJoinMsMax, now);
-    if (this.#initial !== null) this.#initial.hasNewcomer = true;
-    this.startOrGoOn(now);
+    if (this.#initial !== null) this.#initial.hasNewMember = true;
+    this.startOrContinue(now);
   }
 
-  /** Keeps a join until the rebalance ends. One member has one: an earlier one is answered. */
-  park(member: GroupMember, join: PendingJoin): void {
-    const previous = this.roster.park(member, join);
-    if (previous !== null) this.#outbox.reply(previous.ticket, joinFailure("rebalance_in_progress", member.memberId));
+  /**
+   * Holds a JoinGroup until the join phase completes. An earlier one from the member fails with REBALANCE_IN_PROGRESS.
+   */
+  setPendingJoin(member: GroupMember, join: PendingJoin): void {
+    const previous = this.memberTable.setPendingJoin(member, join);
+    if (previous !== null) {
+      this.#effects.reply(previous.requestId, joinFailure("rebalance_in_progress", member.memberId));
+    }
   }
 
-  /** Begins a rebalance, or looks whether the one under way has all it waits for. */
-  startOrGoOn(now: Now): void {
+  /** Starts a rebalance, or tries to complete the join phase of the current one. */
+  startOrContinue(now: Now): void {
     if (this.#state === "PreparingRebalance") this.maybeComplete(now);
     else this.start(now);
   }
 
   start(now: Now): void {
     const isInitial = this.#state === "Empty";
-    this.endSyncs("rebalance_in_progress");
+    this.failPendingSyncs("rebalance_in_progress");
     this.#syncDeadlineMs = Infinity;
-    this.enter("PreparingRebalance", now);
+    this.transitionTo("PreparingRebalance", now);
     const { groupInitialRebalanceDelayMs } = this.#settings;
     if (isInitial) {
-      const remainingMs = Math.max(0, this.roster.rebalanceTimeoutMs - groupInitialRebalanceDelayMs);
-      this.#initial = { remainingMs, hasNewcomer: false };
+      const remainingMs = Math.max(0, this.memberTable.rebalanceTimeoutMs - groupInitialRebalanceDelayMs);
+      this.#initial = { remainingMs, hasNewMember: false };
       this.#armJoin(now.monotonicMs + groupInitialRebalanceDelayMs);
       return;
     }
     this.#initial = null;
-    this.#armJoin(now.monotonicMs + this.roster.rebalanceTimeoutMs);
+    this.#armJoin(now.monotonicMs + this.memberTable.rebalanceTimeoutMs);
     this.maybeComplete(now);
   }
 
   maybeComplete(now: Now): void {
-    if (this.#state === "PreparingRebalance" && this.#initial === null && this.roster.haveAllJoined) {
+    if (this.#state === "PreparingRebalance" && this.#initial === null && this.memberTable.haveAllJoined) {
       this.#completeJoin(now);
     }
   }
 
-  /** Takes a member out and answers what it waits for; the rebalance that follows is the caller's to begin. */
-  drop(member: GroupMember): void {
-    this.endWaits(member, "unknown_member");
+  /** Removes a member and fails its pending requests. The caller must trigger the resulting rebalance. */
+  removeMember(member: GroupMember): void {
+    this.failPendingRequests(member, "unknown_member");
     this.#unsynced.delete(member.memberId);
-    this.roster.remove(member);
+    this.memberTable.remove(member);
   }
 
-  /** Answers what a member waits for with an error. */
-  endWaits(member: GroupMember, error: ErrorCode): void {
-    const { parkedSync } = member;
-    const parkedJoin = this.roster.unpark(member);
-    member.parkedSync = null;
-    if (parkedJoin !== null) this.#outbox.reply(parkedJoin.ticket, joinFailure(error, member.memberId));
-    if (parkedSync !== null) this.#outbox.reply(parkedSync, syncFailure(error));
+  /** Fails a member's pending JoinGroup and SyncGroup requests. */
+  failPendingRequests(member: GroupMember, error: ErrorCode): void {
+    const { pendingSync } = member;
+    const pendingJoin = this.memberTable.removePendingJoin(member);
+    member.pendingSync = null;
+    if (pendingJoin !== null) this.#effects.reply(pendingJoin.requestId, joinFailure(error, member.memberId));
+    if (pendingSync !== null) this.#effects.reply(pendingSync, syncFailure(error));
   }
 
-  afterDrop(now: Now): void {
+  onMemberRemoved(now: Now): void {
     if (this.#state === "Stable" || this.#state === "CompletingRebalance") this.start(now);
     else this.maybeComplete(now);
   }
 
-  /** Answers every parked sync with an error; the assignment that they waited for will not come. */
-  endSyncs(error: ErrorCode): void {
+  /** Fails all pending SyncGroup requests, because their assignment has been abandoned. */
+  failPendingSyncs(error: ErrorCode): void {
     if (this.#state !== "CompletingRebalance") return;
-    for (const member of this.roster.members.values()) {
+    for (const member of this.memberTable.members.values()) {
       member.assignment = NO_BYTES;
-      if (member.parkedSync === null) continue;
-      this.#outbox.reply(member.parkedSync, syncFailure(error));
-      member.parkedSync = null;
+      if (member.pendingSync === null) continue;
+      this.#effects.reply(member.pendingSync, syncFailure(error));
+      member.pendingSync = null;
     }
   }
 
-  /** A member has asked for the assignment of this generation. */
-  synced(member: GroupMember): void {
+  /** Records that a member has sent SyncGroup for this generation. */
+  onSynced(member: GroupMember): void {
     this.#unsynced.delete(member.memberId);
     if (this.#state === "Stable" && this.#unsynced.size === 0) this.#syncDeadlineMs = Infinity;
   }
 
-  /** The answer to a member that is up to date. The leader gets the members, for it assigns. */
-  joinAnswer(member: GroupMember): JoinResult {
-    const isLeader = this.roster.leaderId === member.memberId;
+  /**
+   * Builds the JoinGroup result for the current generation. Only the leader gets the member list, to compute the
+   * assignment.
+   */
+  joinResult(member: GroupMember): JoinResult {
+    const isLeader = this.memberTable.leaderId === member.memberId;
     const members = isLeader
-      ? [...this.roster.members.values()].map((each) => joinedMember(each, this.#protocolName))
+      ? [...this.memberTable.members.values()].map((each) => joinedMember(each, this.#protocolName))
       : [];
     return {
       kind: "join",
@@ -230,15 +241,15 @@ export class GroupRebalance {
       generation: this.#generation,
       protocolType: this.protocolType,
       protocolName: this.#protocolName,
-      leader: this.roster.leaderId ?? "",
+      leader: this.memberTable.leaderId ?? "",
       members,
       skipAssignment: false,
     };
   }
 
-  /** The group as the log is to keep it, with the assignments of `assigned` or those that are. */
+  /** Builds the group metadata record, with the assignments in `assigned` or else the current ones. */
   record(now: Now, assigned?: ReadonlyMap<string, Uint8Array>): GroupRecord {
-    const members = [...this.roster.members.values()].map((member) =>
+    const members = [...this.memberTable.members.values()].map((member) =>
       storedMember(
         member,
         this.#protocolName,
@@ -249,7 +260,7 @@ export class GroupRebalance {
       protocolType: this.protocolType ?? "",
       generation: this.#generation,
       protocol: this.#protocolName,
-      leader: this.roster.leaderId,
+      leader: this.memberTable.leaderId,
       stateTimestampMs: now.wallMs,
       members,
     };
@@ -259,88 +270,92 @@ export class GroupRebalance {
   tick(now: Now): void {
     const nowMs = now.monotonicMs;
     if (nowMs < this.#deadlineMs) return;
-    const { pending } = this.roster;
-    const forgotten = [...pending].filter(([, deadlineMs]) => deadlineMs <= nowMs);
-    for (const [memberId] of forgotten) pending.delete(memberId);
-    if (forgotten.length > 0) this.maybeComplete(now);
+    const { pending } = this.memberTable;
+    const expired = [...pending].filter(([, deadlineMs]) => deadlineMs <= nowMs);
+    for (const [memberId] of expired) pending.delete(memberId);
+    if (expired.length > 0) this.maybeComplete(now);
     this.#expireMembers(now);
     if (this.#joinDeadlineMs <= nowMs) this.#onJoinDeadline(now);
     if (this.#syncDeadlineMs <= nowMs) this.#onSyncDeadline(now);
     this.#deadlineMs = Math.min(this.#joinDeadlineMs, this.#syncDeadlineMs);
     for (const deadlineMs of pending.values()) this.#arm(deadlineMs);
-    for (const { sessionDeadlineMs } of this.roster.members.values()) this.#arm(sessionDeadlineMs);
+    for (const { sessionDeadlineMs } of this.memberTable.members.values()) this.#arm(sessionDeadlineMs);
   }
 
   assertInvariants(): void {
-    this.roster.assertInvariants();
-    const { size } = this.roster;
+    this.memberTable.assertInvariants();
+    const { size } = this.memberTable;
     const state = this.#state;
     if (state === "Empty" || state === "Dead") assert(size === 0, () => `A group in ${state} has ${size} members`);
     if (state === "CompletingRebalance" || state === "Stable") {
       assert(size > 0 && this.#protocolName !== null, () => `A group in ${state} has ${size} members`);
     }
-    for (const { memberId, parkedSync } of this.roster.members.values()) {
-      assert(parkedSync === null || state === "CompletingRebalance", () => `${memberId} waits for a sync in ${state}`);
+    for (const { memberId, pendingSync } of this.memberTable.members.values()) {
+      assert(
+        pendingSync === null || state === "CompletingRebalance",
+        () => `${memberId} has a pending sync in ${state}`,
+      );
     }
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   #completeJoin(now: Now): void {
     this.#joinDeadlineMs = Infinity;
     this.#initial = null;
-    for (const member of [...this.roster.members.values()]) {
-      // A static member may be back under the same name: only its session ends it.
-      if (member.parkedJoin === null && member.instanceId === null) this.drop(member);
+    for (const member of [...this.memberTable.members.values()]) {
+      // A static member may return with the same instance id, so only its session timeout removes it.
+      if (member.pendingJoin === null && member.instanceId === null) this.removeMember(member);
     }
-    if (this.roster.size > 0 && !this.roster.electJoinedLeader()) {
-      this.#armJoin(now.monotonicMs + this.roster.rebalanceTimeoutMs);
+    if (this.memberTable.size > 0 && !this.memberTable.electJoinedLeader()) {
+      this.#armJoin(now.monotonicMs + this.memberTable.rebalanceTimeoutMs);
       return;
     }
     this.#generation += 1;
     this.#unsynced.clear();
-    this.#protocolName = this.roster.selectProtocol();
-    if (this.roster.size === 0) {
-      this.enter("Empty", now);
-      // Nobody waits for it. If it is not stored, a start finds members that are gone, and their sessions end.
-      this.#outbox.append([this.record(now)], (failure) => {
+    this.#protocolName = this.memberTable.selectProtocol();
+    if (this.memberTable.size === 0) {
+      this.transitionTo("Empty", now);
+      // No request waits for this write. If it fails, the next load restores the old members, and their sessions
+      // expire.
+      this.#effects.append([this.record(now)], (failure) => {
         if (failure === null) this.isStored = true;
       });
       return;
     }
-    this.enter("CompletingRebalance", now);
-    for (const member of this.roster.members.values()) {
+    this.transitionTo("CompletingRebalance", now);
+    for (const member of this.memberTable.members.values()) {
       this.#unsynced.add(member.memberId);
       member.isNew = false;
-      const parked = this.roster.unpark(member);
-      if (parked === null) continue;
-      this.#outbox.reply(parked.ticket, this.joinAnswer(member));
-      this.touch(member, now);
+      const pendingJoin = this.memberTable.removePendingJoin(member);
+      if (pendingJoin === null) continue;
+      this.#effects.reply(pendingJoin.requestId, this.joinResult(member));
+      this.renewSession(member, now);
     }
-    this.#syncDeadlineMs = now.monotonicMs + this.roster.rebalanceTimeoutMs;
+    this.#syncDeadlineMs = now.monotonicMs + this.memberTable.rebalanceTimeoutMs;
     this.#arm(this.#syncDeadlineMs);
   }
 
   #expireMembers(now: Now): void {
-    for (const member of [...this.roster.members.values()]) {
+    for (const member of [...this.memberTable.members.values()]) {
       if (member.sessionDeadlineMs > now.monotonicMs) continue;
-      // An earlier one's end may have begun a rebalance that dropped or answered this one.
-      if (this.roster.members.get(member.memberId) !== member) continue;
-      const waits = member.parkedJoin !== null || member.parkedSync !== null;
-      if (waits && !member.isNew) {
-        this.touch(member, now);
+      // Evicting an earlier member may have triggered a rebalance that already removed this one.
+      if (this.memberTable.members.get(member.memberId) !== member) continue;
+      const hasPendingRequest = member.pendingJoin !== null || member.pendingSync !== null;
+      if (hasPendingRequest && !member.isNew) {
+        this.renewSession(member, now);
         continue;
       }
-      this.drop(member);
-      this.afterDrop(now);
+      this.removeMember(member);
+      this.onMemberRemoved(now);
     }
   }
 
   #onJoinDeadline(now: Now): void {
     const initial = this.#initial;
-    if (initial !== null && initial.hasNewcomer && initial.remainingMs > 0) {
+    if (initial !== null && initial.hasNewMember && initial.remainingMs > 0) {
       const delayMs = Math.min(this.#settings.groupInitialRebalanceDelayMs, initial.remainingMs);
-      initial.hasNewcomer = false;
+      initial.hasNewMember = false;
       initial.remainingMs -= delayMs;
       this.#armJoin(now.monotonicMs + delayMs);
       return;
@@ -348,12 +363,12 @@ export class GroupRebalance {
     this.#completeJoin(now);
   }
 
-  /** Remove members that joined this generation and never asked for their assignment. */
+  /** Evicts the members that joined this generation but never sent SyncGroup. */
   #onSyncDeadline(now: Now): void {
     this.#syncDeadlineMs = Infinity;
-    const missing = [...this.roster.members.values()].filter(({ memberId }) => this.#unsynced.has(memberId));
+    const missing = [...this.memberTable.members.values()].filter(({ memberId }) => this.#unsynced.has(memberId));
     if (missing.length === 0) return;
-    for (const member of missing) this.drop(member);
+    for (const member of missing) this.removeMember(member);
     this.start(now);
   }
 

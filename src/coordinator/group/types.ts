@@ -5,20 +5,20 @@ import type { Settings } from "../../base/settings.ts";
 import { NO_BYTES } from "./group_members.ts";
 import type { LeaseDescription, LeaseRecord } from "./lease/types.ts";
 
-/** Requests, answers and effects of the pure state machine of a classic consumer group. */
+/** Requests, results and effects of the classic consumer group state machine. */
 
-/** Kafka's states (ClassicGroupState.java), with its words: clients and tools print them. */
+/** Kafka's group states (ClassicGroupState.java). The names must match, because clients and tools print them. */
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable" | "Dead";
 
-/** Now, by both clocks: durations go by the monotonic one, what is stored by the wall clock. */
+/** The current time. Durations use the monotonic clock, and stored timestamps use the wall clock. */
 export interface Now {
   readonly monotonicMs: number;
   readonly wallMs: TimestampMs;
 }
 
-/** Names one request that waits for its answer; the caller chooses it. */
+/** Identifies a request that is awaiting its response. Chosen by the caller. */
 export type RequestId = number;
-/** Names one append that the machine asked for. */
+/** Identifies an append requested by the state machine. */
 export type WriteId = number;
 
 /** The broker's settings that apply to groups. */
@@ -31,7 +31,7 @@ export type GroupSettings = Pick<
   | "offsetsRetentionMinutes"
 >;
 
-/** One way of assigning that a member knows, with what it says to the leader for it; opaque here. */
+/** An assignment protocol that a member supports, with opaque metadata for the group leader. */
 export interface MemberProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
@@ -40,7 +40,7 @@ export interface MemberProtocol {
 export interface JoinRequest {
   /** "" for a member that has no id yet. */
   readonly memberId: string;
-  /** The id that a new member gets: chosen by the caller, since a pure machine knows no chance. */
+  /** The id to give a new member. The caller generates it, so that the state machine stays deterministic. */
   readonly newMemberId: string;
   readonly instanceId: string | null;
   readonly clientId: string;
@@ -50,9 +50,9 @@ export interface JoinRequest {
   readonly protocolType: string;
   /** In the order of the member's preference. */
   readonly protocols: readonly MemberProtocol[];
-  /** A new dynamic member is told its id first and joins with it (KIP-394, JoinGroup from v4 on). */
+  /** A new dynamic member first receives an id and must rejoin with it (KIP-394, JoinGroup v4+). */
   readonly requiresKnownMemberId: boolean;
-  /** The client understands `skipAssignment` (KIP-814, JoinGroup from v9 on). */
+  /** The client supports `skipAssignment` (KIP-814, JoinGroup v9+). */
   readonly supportsSkippingAssignment: boolean;
 }
 
@@ -66,12 +66,12 @@ export interface JoinResult {
   readonly kind: "join";
   readonly error: ErrorCode | null;
   readonly memberId: string;
-  /** −1 with an error. */
+  /** −1 on error. */
   readonly generation: number;
   readonly protocolType: string | null;
   readonly protocolName: string | null;
   readonly leader: string;
-  /** All members, for the leader; empty for the others. */
+  /** All members in the leader's result; empty for followers. */
   readonly members: readonly JoinedMember[];
   readonly skipAssignment: boolean;
 }
@@ -84,10 +84,10 @@ export interface MemberIdentity {
 }
 
 export interface SyncRequest extends MemberIdentity {
-  /** Null where the client does not say (below v5). */
+  /** Null before SyncGroup v5. */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
-  /** From the leader; empty from the others. */
+  /** Set by the leader; empty for followers. */
   readonly assignments: ReadonlyMap<string, Uint8Array>;
 }
 
@@ -108,17 +108,17 @@ export interface LeaveOutcome extends LeavingMember {
   readonly error: ErrorCode | null;
 }
 
-/** A position that a group has committed for one partition, as it is stored. */
+/** The stored form of a group's committed offset for one partition. */
 export interface CommittedOffset {
   /** May be negative: kafkajs commits -1 (latest) or -2 (earliest) to reset a consumer. */
   readonly offset: Offset;
-  /** Epoch of the last consumed record; −1 unknown. */
+  /** The leader epoch of the last consumed record, or −1 if unknown. */
   readonly leaderEpoch: Epoch;
   readonly metadata: string;
   readonly commitTimestampMs: TimestampMs;
-  /** −1: by the group's retention. Only OffsetCommit v2–4 can ask for another. */
+  /** −1 uses the default offset retention. Only OffsetCommit v2–4 can override it. */
   readonly expireTimestampMs: TimestampMs;
-  /** The incarnation of the topic that was meant, or null when it is not known. */
+  /** The id of the topic at commit time, or null if unknown. */
   readonly topicId: string | null;
 }
 
@@ -131,20 +131,20 @@ export interface OffsetToCommit extends TopicPartition {
   readonly committed: CommittedOffset;
 }
 
-/** An administrator's commit names no member and generation −1. */
+/** An admin commit has an empty member id and generation −1. */
 export interface CommitRequest extends MemberIdentity {
   readonly offsets: readonly OffsetToCommit[];
 }
 
-/** `commit`, `delete offsets`, `delete group`: done when it is durable, or why not. */
-export interface DoneAnswer {
+/** The result of an offset commit, offset deletion or group deletion. `error` is null once the change is durable. */
+export interface DoneResult {
   readonly kind: "done";
   readonly error: ErrorCode | null;
 }
 
-export type GroupAnswer = JoinResult | SyncResult | DoneAnswer;
+export type GroupResult = JoinResult | SyncResult | DoneResult;
 
-/** What the log keeps of a group with members, or after its last one left. */
+/** The group metadata record, written for each assignment and when the group becomes empty. */
 export interface StoredGroup {
   readonly protocolType: string;
   readonly generation: number;
@@ -165,7 +165,7 @@ export interface StoredMember {
   readonly assignment: Uint8Array;
 }
 
-/** One record of `__consumer_offsets`; null is a tombstone. */
+/** A record of `__consumer_offsets`. A null value is a tombstone. */
 export type GroupRecord =
   | { readonly type: "group"; readonly group: string; readonly value: StoredGroup | null }
   | {
@@ -177,10 +177,10 @@ export type GroupRecord =
   }
   | LeaseRecord;
 
-/** What the machine wants done, in this order. */
+/** An output of the state machine. The caller must execute effects in order. */
 export type GroupEffect =
-  | { readonly kind: "reply"; readonly ticket: RequestId; readonly answer: GroupAnswer }
-  /** Append as one batch; then `appended(write, …)`, in the order of the appends. */
+  | { readonly kind: "reply"; readonly requestId: RequestId; readonly result: GroupResult }
+  /** Append the records as one batch, then call `appended(write, …)`. Completions must be reported in append order. */
   | { readonly kind: "append"; readonly write: WriteId; readonly records: readonly GroupRecord[] };
 
 export interface GroupListing {
@@ -190,7 +190,7 @@ export interface GroupListing {
 }
 
 export interface MemberDescription extends StoredMember {
-  /** Partitions of the assignment where it is the consumer protocol's; else empty. */
+  /** The assigned partitions if the group uses the consumer protocol; otherwise empty. */
   readonly partitions: readonly TopicPartition[];
 }
 
@@ -199,15 +199,17 @@ export interface GroupDescription {
   readonly state: GroupState;
   readonly generation: number;
   readonly protocolType: string;
-  /** "" unless a protocol is chosen. */
+  /** Empty unless the group is Stable. */
   readonly protocol: string;
   readonly leader: string | null;
   readonly members: readonly MemberDescription[];
-  /** Of workers over HTTP. While one is live, the group has one member that stands for all of them. */
+  /**
+   * The leases of HTTP workers. While any is active, `members` has one synthetic member that represents all workers.
+   */
   readonly leases: readonly LeaseDescription[];
 }
 
-/** Generation of an answer that has none. */
+/** The generation in an error response. */
 const NO_GENERATION = -1;
 
 export function joinFailure(error: ErrorCode, memberId: string): JoinResult {
@@ -228,21 +230,20 @@ export function syncFailure(error: ErrorCode): SyncResult {
   return { kind: "sync", error, protocolType: null, protocolName: null, assignment: NO_BYTES };
 }
 
-export function done(error: ErrorCode | null): DoneAnswer {
+export function done(error: ErrorCode | null): DoneResult {
   return { kind: "done", error };
 }
 
-/** A group's answer as an error, for the faces that have no place for a bare code. */
+/** Wraps a group error code in a `SentinelError`, for protocols that cannot return a bare code. */
 export function groupError(code: ErrorCode, groupId: string): SentinelError {
   return new SentinelError(code, `Group ${JSON.stringify(groupId.slice(0, 100))}: ${ERRORS[code].title.toLowerCase()}`);
 }
 
-/** Fails unless there is no error. */
 export function assertNoGroupError(code: ErrorCode | null, groupId: string): void {
   if (code !== null) throw groupError(code, groupId);
 }
 
-/** What becomes of an append: null when it is durable, or why it is not. */
+/** Called when an append completes. `failure` is null if the records are durable. */
 export type WriteOutcome = (failure: ErrorCode | null, now: Now) => void;
 
 /** A group's pending effects, and its callbacks for finished appends. */
@@ -251,30 +252,29 @@ export class GroupEffects {
   readonly #writes = new Map<WriteId, WriteOutcome>();
   #nextWrite: WriteId = 1;
 
-  /** Appends that have not come back. */
   get writesInFlight(): number {
     return this.#writes.size;
   }
 
-  reply(ticket: RequestId, answer: GroupAnswer): void {
-    this.#effects.push({ kind: "reply", ticket, answer });
+  reply(requestId: RequestId, result: GroupResult): void {
+    this.#effects.push({ kind: "reply", requestId, result });
   }
 
-  append(records: readonly GroupRecord[], then: WriteOutcome): void {
+  append(records: readonly GroupRecord[], onComplete: WriteOutcome): void {
     const write = this.#nextWrite++;
-    this.#writes.set(write, then);
+    this.#writes.set(write, onComplete);
     this.#effects.push({ kind: "append", write, records });
   }
 
   appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
-    const then = this.#writes.get(write);
-    assert(then !== undefined, () => `Write ${write} of a group has come back twice or was never asked for`);
+    const onComplete = this.#writes.get(write);
+    assert(onComplete !== undefined, () => `Group write ${write} is unknown or already completed`);
     this.#writes.delete(write);
-    then(failure, now);
+    onComplete(failure, now);
   }
 
-  /** Hands over what is to be done, once. */
-  take(): readonly GroupEffect[] {
+  /** Returns and clears the pending effects. */
+  drain(): readonly GroupEffect[] {
     const effects = this.#effects;
     this.#effects = [];
     return effects;

@@ -1,4 +1,6 @@
-/** Producing with an idempotency key (docs/http-api.md): finds what coordinates the key, which does the rest. */
+/**
+ * Produces with an idempotency key (docs/http-api.md) by passing the request to the state machine that owns the key.
+ */
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { InternalFormat } from "../../cluster/internal_batch.ts";
@@ -16,37 +18,40 @@ export type IdempotencyCoordinatorOptions =
 const FORMAT: InternalFormat<IdempotencyRecord> = {
   encode: encodeIdempotencyRecord,
   decode: (stored) =>
-    decodeIdempotencyRecord(stored) ?? { fault: "Not a valid intent or result of an idempotency key" },
+    decodeIdempotencyRecord(stored) ?? { fault: "Not a valid intent or result for an idempotency key" },
 };
 
 export class IdempotencyCoordinator {
   readonly #options: IdempotencyCoordinatorOptions;
-  readonly #coordinators: CoordinatorRuntime<IdempotencyRecord, IdempotencyStateMachine>;
+  readonly #runtime: CoordinatorRuntime<IdempotencyRecord, IdempotencyStateMachine>;
 
   constructor(options: IdempotencyCoordinatorOptions) {
     this.#options = options;
-    this.#coordinators = new CoordinatorRuntime({
+    this.#runtime = new CoordinatorRuntime({
       ...options,
       topic: IDEMPOTENCY_TOPIC,
       partitions: 1,
       config: IDEMPOTENCY_TOPIC_CONFIG,
       format: FORMAT,
-      make: (log) => new IdempotencyStateMachine(log, options),
+      createStateMachine: (log) => new IdempotencyStateMachine(log, options),
     });
   }
 
-  /** Reads what is kept, once the topics are open. A broker whose keys are damaged serves all but requests with keys. */
+  /**
+   * Loads the stored keys after the topics are open. If the load fails, only requests with idempotency keys are
+   * affected.
+   */
   async open(): Promise<void> {
-    this.#coordinators.open();
-    await this.#coordinators.whenLoaded();
+    this.#runtime.open();
+    await this.#runtime.whenLoaded();
   }
 
-  /** The node that takes requests with keys; null: none is known now. */
+  /** The node that coordinates the idempotency key, or null if unknown. */
   coordinatorOf(key: string): NodeId | null {
-    return this.#coordinators.coordinatorOf(key);
+    return this.#runtime.coordinatorOf(key);
   }
 
-  /** `not_coordinator` where another node must be asked. */
+  /** Fails with `not_coordinator` if another node coordinates the key. */
   async produce(
     name: string,
     key: string,
@@ -56,14 +61,14 @@ export class IdempotencyCoordinator {
     assertNotInternal(name);
     assertIdempotencyKey(key);
     if (options.acks === "none") {
-      throw new SentinelError("invalid_parameter", "With an idempotency key acks must be leader or all");
+      throw new SentinelError("invalid_parameter", "An idempotency key requires acks to be leader or all");
     }
     const hash = requestHash(records, options.expectedOffset);
     const { topics, producing } = this.#options;
     const topic = topics.get(name) ?? await producing.createFor(name, records);
-    if (!this.#coordinators.isOpen) await this.#coordinators.prepare();
-    if (this.#coordinators.isLoading) await this.#coordinators.whenLoaded();
-    const machine = this.#coordinators.of(key);
+    if (!this.#runtime.isOpen) await this.#runtime.prepare();
+    if (this.#runtime.isLoading) await this.#runtime.whenLoaded();
+    const machine = this.#runtime.of(key);
     if (typeof machine !== "string") {
       return await machine.produce({ topic, scopedKey: scopedKey(topic.entry.topicId, key), hash, records, options });
     }

@@ -1,18 +1,18 @@
 /**
- * The idempotency keys of one partition of `__idempotency_keys`, while this node leads it, and the requests that bring
- * them. However often a request is sent, its records are stored once.
+ * Manages the idempotency keys of one `__idempotency_keys` partition while this node leads it. The records of a request
+ * are stored exactly once, however often the request is retried.
  *
- * - A request has a producer id and an epoch of it for itself, and each of its records a sequence. First its *intent*
- *   (hash, partitions, producer, sequences) is made durable, then its records are appended, then its *answer*.
- * - An attempt that was interrupted is taken up by the next one, here or on another node, with the same producer and the
- *   same sequences. So an append of the old one that arrives late is refused, or is the one that counts; whichever comes
- *   first, each record is stored once.
- * - An id serves the next request, with its next epoch, only when the answer of the one before is durable.
- * - The body is not kept: the caller has it, and its hash says that it is the same. Offsets, partitions and the choice
- *   of partitions are kept, so that a replay does not depend on settings that have changed since.
- * - A request of which surely nothing was stored gives its key up. On one node that is known after each failure. In a
- *   cluster an append may still be under way, so that the key stays with its request.
- * - The table is bounded in keys and bytes; full is 429.
+ * - Each request has exclusive use of a producer id and epoch, and each record has a sequence number. The coordinator
+ *   first commits the *intent* (hash, partitions, producer, sequences), then appends the records, then stores the
+ *   *result*.
+ * - A retry resumes an interrupted attempt, on any node, with the same producer and sequences. The partition accepts
+ *   whichever append arrives first, so a delayed append from the old attempt cannot create a duplicate.
+ * - A producer id is reused, with the next epoch, only after the previous request's result is durable.
+ * - The request body is not stored: the client resends it, and the hash verifies it. Offsets and partition choices are
+ *   stored, so that a replay does not depend on settings that have changed since.
+ * - A request that definitely stored nothing releases its key. On a single node, that is known after every failure. In
+ *   a cluster an append may still be in flight, so the key stays bound to its request.
+ * - The table is bounded in keys and bytes. When it is full, new keys get HTTP 429.
  */
 import { assert } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
@@ -41,7 +41,14 @@ import type {
   ProduceOutcome,
   ProducerRecord,
 } from "../../partitions/types.ts";
-import type { IdempotencyRecord, Intent, KeyedAnswer, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
+import type {
+  IdempotencyRecord,
+  Intent,
+  RouteStep,
+  SequenceRange,
+  StoredRange,
+  StoredResult,
+} from "./idempotency_records.ts";
 import { IdempotencyTable, type Interrupted } from "./idempotency_table.ts";
 import { outcomesOf, remainingRecords, routeOf, scopedKey, storedRanges, topicIdOf } from "./idempotent_request.ts";
 
@@ -51,12 +58,12 @@ export interface IdempotencyStateMachineOptions {
   readonly buffers: BufferPool;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
-  /** Whom to ask what this node cannot do by itself. */
-  readonly leaders: () => PartitionClient;
+  /** The client for operations that other nodes must perform. */
+  readonly partitionClient: () => PartitionClient;
   readonly onError: (error: SentinelError) => void;
 }
 
-/** What a caller asks for, with the key in its topic. */
+/** A produce request with its topic-scoped idempotency key. */
 export interface IdempotentRequest {
   readonly topic: Topic;
   readonly scopedKey: string;
@@ -65,15 +72,17 @@ export interface IdempotentRequest {
   readonly options: ProduceOptions;
 }
 
-/** One try to store what is not stored yet. */
+/** One attempt to store the remaining records of a request. */
 interface Attempt extends IdempotentRequest {
   readonly route: readonly RouteStep[];
-  /** What earlier attempts have stored. */
-  readonly landed: readonly Piece[];
-  readonly rest: readonly PartitionRecords[];
-  /** The records of `rest`, batch by batch. */
-  readonly cuts: readonly (readonly (readonly RecordInput[])[])[];
-  /** The attempt that this one takes up, and what is known again when nothing comes of it; null: it is the first. */
+  /** The ranges stored by earlier attempts. */
+  readonly landed: readonly StoredRange[];
+  readonly remaining: readonly PartitionRecords[];
+  /** The records of `remaining`, split into batches. */
+  readonly splitRecords: readonly (readonly (readonly RecordInput[])[])[];
+  /**
+   * The interrupted attempt that this one resumes, restored if this one appends nothing. Null for the first attempt.
+   */
   readonly before: Interrupted | null;
 }
 
@@ -86,9 +95,9 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
   readonly #options: IdempotencyStateMachineOptions;
   readonly #log: InternalLog<IdempotencyRecord>;
   readonly #table = new IdempotencyTable();
-  /** Producers that no request needs any more, with the epochs that were used. */
-  readonly #idle: IdleProducer[] = [];
-  #isEnded = false;
+  /** Producer ids available for reuse, each with its next unused epoch. */
+  readonly #idleProducers: IdleProducer[] = [];
+  #isUnloaded = false;
 
   constructor(log: InternalLog<IdempotencyRecord>, options: IdempotencyStateMachineOptions) {
     this.#log = log;
@@ -104,20 +113,20 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     return `Requests with the idempotency key ${JSON.stringify(scopedKey.slice(0, 300))} are rejected until it expires`;
   }
 
-  begin(): void {
+  onLoaded(): void {
     const { topics, clock, onError } = this.#options;
     this.#table.expire(clock.nowMs());
-    // On one node now: these ids were not used since the crash, and no partition has had to forget them.
-    for (const { scopedKey, is } of [...this.#table.interrupted()]) {
+    // Resolve unreplicated topics now, before the partitions can expire the producer state that predates the crash.
+    for (const { scopedKey, status } of [...this.#table.interrupted()]) {
       const topicId = topicIdOf(scopedKey);
       const name = topics.nameOf(topicId) ?? "";
       const topic = topics.get(name);
       if (topic === undefined) {
-        if (topics.isAlone) this.#table.giveUp(scopedKey);
+        if (topics.isAlone) this.#table.release(scopedKey);
         continue;
       }
-      if (!isOnOneNode(topic)) continue;
-      const unknown = is.intent.runs.find(([partition]) => topic.replicas[partition] === undefined);
+      if (!isUnreplicated(topic)) continue;
+      const unknown = status.intent.runs.find(([partition]) => topic.replicas[partition] === undefined);
       if (unknown !== undefined) {
         const timestamp = clock.nowMs();
         const consequence = this.restoreInvalid({ scopedKey, timestamp, value: null }, timestamp);
@@ -125,63 +134,69 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
         onError(new SentinelError("storage_error", `${detail}. ${consequence}`));
         continue;
       }
-      const replicas = is.intent.runs.map(([partition]) => replicaOf(topic, partition));
+      const replicas = status.intent.runs.map(([partition]) => replicaOf(topic, partition));
       if (replicas.some(({ failure }) => failure !== null)) continue;
-      const landed = piecesOf(is.intent, replicas.map((replica) => replica.producer(is.intent.producerId)));
-      if (landed.length === 0) this.#table.giveUp(scopedKey);
-      else this.#table.settle(scopedKey, landed);
+      const landed = allStoredRanges(
+        status.intent,
+        replicas.map((replica) => replica.producer(status.intent.producerId)),
+      );
+      if (landed.length === 0) this.#table.release(scopedKey);
+      else this.#table.setStoredRanges(scopedKey, landed);
     }
-    this.#count();
+    this.#updateKeyCount();
   }
 
-  end(): void {
-    this.#isEnded = true;
+  onUnloaded(): void {
+    this.#isUnloaded = true;
     this.#options.counters.idempotencyKeys = 0;
   }
 
-  /** Nothing waits before the key is marked as in work, and no end leaves it so. */
+  /** Marks the key as in flight before the first `await`, and clears that state on every exit path. */
   async produce(request: IdempotentRequest): Promise<IdempotentResult> {
     const { topic, hash, options } = request;
     const { clock, counters } = this.#options;
-    for (const done of options.doneKeys ?? []) this.#forget(scopedKey(topic.entry.topicId, done));
+    for (const done of options.doneKeys ?? []) this.#releaseCompleted(scopedKey(topic.entry.topicId, done));
     const found = this.#table.find(request.scopedKey, hash, clock.nowMs());
-    if (found?.state === "answered") {
+    if (found?.state === "completed") {
       counters.idempotencyReplays += 1;
-      return { replayed: true, outcomes: outcomesOfAnswer(topic, found.answer) };
+      return { replayed: true, outcomes: outcomesOfResult(topic, found.result) };
     }
     try {
-      return await (found === null ? this.#begin(request) : this.#resume(request, found));
+      return await (found === null ? this.#start(request) : this.#resume(request, found));
     } finally {
-      this.#count();
+      this.#updateKeyCount();
     }
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #count(): void {
-    if (!this.#isEnded) this.#options.counters.idempotencyKeys = this.#table.size;
+  #updateKeyCount(): void {
+    if (!this.#isUnloaded) this.#options.counters.idempotencyKeys = this.#table.size;
   }
 
-  /** Of an answered request only. Until the log has it, a restart finds the key again, which does no harm. */
-  #forget(scopedKey: string): void {
-    if (this.#table.forget(scopedKey)) this.#appendFree(scopedKey);
+  /**
+   * Releases the key of a completed request. A restart before the tombstone is durable restores the key, which is
+   * harmless.
+   */
+  #releaseCompleted(scopedKey: string): void {
+    if (this.#table.releaseCompleted(scopedKey)) this.#appendTombstone(scopedKey);
   }
 
-  #appendFree(scopedKey: string): void {
-    this.#log.append([{ scopedKey, timestamp: this.#options.clock.nowMs(), value: null }]).catch(ignoreRefusal);
+  #appendTombstone(scopedKey: string): void {
+    this.#log.append([{ scopedKey, timestamp: this.#options.clock.nowMs(), value: null }]).catch(ignoreRejection);
   }
 
-  #begin(request: IdempotentRequest): Promise<IdempotentResult> {
+  #start(request: IdempotentRequest): Promise<IdempotentResult> {
     const { topic, records, options, scopedKey, hash } = request;
-    const rest = this.#options.producing.route(topic.entry.name, records, topic.entry.partitions);
-    const replicas = rest.map(({ partition }) => replicaOf(topic, partition));
+    const remaining = this.#options.producing.route(topic.entry.name, records, topic.entry.partitions);
+    const replicas = remaining.map(({ partition }) => replicaOf(topic, partition));
     for (const replica of replicas) if (replica.isLeader) assertExpectedOffset(replica, options);
     if (replicas.every(({ failure }) => failure !== null)) throw replicas[0]!.failure;
-    const route = routeOf(rest);
+    const route = routeOf(remaining);
     const nowMs = this.#options.clock.nowMs();
-    const cuts = rest.map((run) => splitIntoBatches(run, topic.settings, nowMs));
-    this.#table.begin(scopedKey, hash, route.length + rest.length, nowMs);
-    return this.#attempt({ ...request, route, landed: [], rest, cuts, before: null }, nowMs);
+    const splitRecords = remaining.map((run) => splitIntoBatches(run, topic.settings, nowMs));
+    this.#table.begin(scopedKey, hash, route.length + remaining.length, nowMs);
+    return this.#attempt({ ...request, route, landed: [], remaining, splitRecords, before: null }, nowMs);
   }
 
   async #resume(request: IdempotentRequest, found: Interrupted): Promise<IdempotentResult> {
@@ -193,16 +208,16 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     try {
       const landed = found.landed ?? await this.#storedRanges(topic, found.intent);
       const before: Interrupted = { ...found, landed };
-      const rest = remainingRecords(topic.entry.name, records, route, landed);
-      const cuts = rest.map((run) => splitIntoBatches(run, topic.settings, nowMs));
-      const { expectedOffset: _, ...always } = request.options;
-      const options = landed.length > 0 ? always : request.options;
-      attempt = { ...request, options, route, landed, rest, cuts, before };
+      const remaining = remainingRecords(topic.entry.name, records, route, landed);
+      const splitRecords = remaining.map((run) => splitIntoBatches(run, topic.settings, nowMs));
+      const { expectedOffset: _, ...unconditional } = request.options;
+      const options = landed.length > 0 ? unconditional : request.options;
+      attempt = { ...request, options, route, landed, remaining, splitRecords, before };
     } catch (thrown) {
       this.#table.end(scopedKey, found, nowMs);
       throw thrown;
     }
-    if (attempt.rest.length === 0) return await this.#keepAnswer(attempt, attempt.landed, null, true);
+    if (attempt.remaining.length === 0) return await this.#storeResult(attempt, attempt.landed, null, true);
     return await this.#attempt(attempt, nowMs);
   }
 
@@ -210,31 +225,34 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const { scopedKey, before } = attempt;
     let intent: Intent;
     try {
-      intent = await this.#intend(attempt, nowMs);
+      intent = await this.#writeIntent(attempt, nowMs);
     } catch (thrown) {
-      // Nothing is appended yet.
-      if (before === null) this.#table.giveUp(scopedKey);
+      // No records have been appended yet.
+      if (before === null) this.#table.release(scopedKey);
       else this.#table.end(scopedKey, before, nowMs);
       throw thrown;
     }
     try {
       const outcomes = await this.#append(attempt, intent, nowMs);
-      const stored = outcomes.flatMap((outcome): Piece[] =>
+      const stored = outcomes.flatMap((outcome): StoredRange[] =>
         outcome.ok ? [[outcome.ack.partition, outcome.ack.first, outcome.ack.count]] : []
       );
       if (stored.length < outcomes.length) return await this.#fail(attempt, intent, outcomes);
-      const pieces = [...attempt.landed, ...stored].sort((left, right) => left[0] - right[0]);
-      return await this.#keepAnswer(attempt, pieces, intent, false);
+      const ranges = [...attempt.landed, ...stored].sort((left, right) => left[0] - right[0]);
+      return await this.#storeResult(attempt, ranges, intent, false);
     } catch (thrown) {
       this.#table.interrupt(scopedKey, intent, nowMs);
       throw thrown;
     }
   }
 
-  async #intend({ scopedKey, hash, route, landed, rest, before }: Attempt, nowMs: TimestampMs): Promise<Intent> {
-    const { producerId, epoch } = before?.intent ?? this.#idle.pop() ??
-      { producerId: await this.#options.leaders().allocateProducerId(), epoch: 0 };
-    const runs = rest.map(({ partition, records }): SequencedRun => {
+  async #writeIntent(
+    { scopedKey, hash, route, landed, remaining, before }: Attempt,
+    nowMs: TimestampMs,
+  ): Promise<Intent> {
+    const { producerId, epoch } = before?.intent ?? this.#idleProducers.pop() ??
+      { producerId: await this.#options.partitionClient().allocateProducerId(), epoch: 0 };
+    const runs = remaining.map(({ partition, records }): SequenceRange => {
       const [, first, count] = before?.intent.runs.find((run) => run[0] === partition) ?? [0, 0, records.length];
       return [partition, sequenceAfter(first, count - records.length), records.length];
     });
@@ -244,84 +262,87 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
   }
 
   async #append(attempt: Attempt, intent: Intent, nowMs: TimestampMs): Promise<ProduceOutcome[]> {
-    const { topic, rest, cuts, options } = attempt;
+    const { topic, remaining, splitRecords, options } = attempt;
     const { producerId, epoch, runs } = intent;
-    const elsewhere: PartitionRecords[] = [];
+    const nonLocal: PartitionRecords[] = [];
     const appends: Promise<ProduceOutcome | ProduceOutcome[]>[] = [];
-    for (const [at, run] of rest.entries()) {
-      if (isLedElsewhere(replicaOf(topic, run.partition))) {
-        elsewhere.push(run);
+    for (const [at, run] of remaining.entries()) {
+      if (hasNonLocalLeader(replicaOf(topic, run.partition))) {
+        nonLocal.push(run);
         continue;
       }
-      const batches = buildBatches(cuts[at]!, topic.settings, { nowMs, buffers: this.#options.buffers }, {
+      const batches = buildBatches(splitRecords[at]!, topic.settings, { nowMs, buffers: this.#options.buffers }, {
         producerId,
         epoch,
         firstSequence: runs[at]![1],
       });
-      appends.push(this.#options.producing.appendRun(topic, run, batches, options));
+      appends.push(this.#options.producing.appendToPartition(topic, run, batches, options));
     }
-    if (elsewhere.length > 0) appends.push(this.#appendElsewhere(attempt, intent, elsewhere));
+    if (nonLocal.length > 0) appends.push(this.#appendOnOtherNodes(attempt, intent, nonLocal));
     return (await Promise.all(appends)).flat();
   }
 
-  async #appendElsewhere(
+  async #appendOnOtherNodes(
     { topic, options: { doneKeys: _, ...options } }: Attempt,
     { producerId, epoch, runs }: Intent,
-    elsewhere: readonly PartitionRecords[],
+    nonLocal: readonly PartitionRecords[],
   ): Promise<ProduceOutcome[]> {
     const sequences = new Map(runs.map(([partition, first]) => [partition, first]));
-    const indexes = elsewhere.flatMap((run) => run.indexes);
-    const records = elsewhere.flatMap(({ partition, records }) => records.map((record) => ({ record, partition })));
+    const indexes = nonLocal.flatMap((run) => run.indexes);
+    const records = nonLocal.flatMap(({ partition, records }) => records.map((record) => ({ record, partition })));
     const sent = { ...options, producer: { producerId, epoch, sequences } };
     try {
-      const outcomes = await this.#options.leaders().produceRecords(topic.entry.name, records, sent);
+      const outcomes = await this.#options.partitionClient().produceRecords(topic.entry.name, records, sent);
       return outcomes.map((outcome) => ({ ...outcome, indexes: outcome.indexes.map((index) => indexes[index]!) }));
     } catch (error) {
-      return elsewhere.map((run) => ({ ok: false, partition: run.partition, error, indexes: run.indexes }));
+      return nonLocal.map((run) => ({ ok: false, partition: run.partition, error, indexes: run.indexes }));
     }
   }
 
-  /** Everything is stored. The answer's record only makes the intent needless: without it the same answer is found again. */
-  async #keepAnswer(
+  /**
+   * Called once all records are stored. The result record is an optimization: the same result can be derived from the
+   * intent.
+   */
+  async #storeResult(
     { topic, scopedKey, hash, route, options }: Attempt,
-    pieces: readonly Piece[],
+    ranges: readonly StoredRange[],
     used: IdleProducer | null,
     replayed: boolean,
   ): Promise<IdempotentResult> {
     const durability = this.#options.producing.durabilityOf(topic, options);
-    const answer: KeyedAnswer = { type: "answer", hash, route, pieces, durability };
+    const result: StoredResult = { type: "answer", hash, route, pieces: ranges, durability };
     const timestamp = this.#options.clock.nowMs();
-    let isKept = true;
+    let isStored = true;
     try {
-      await this.#log.append([{ scopedKey, timestamp, value: answer }]);
+      await this.#log.append([{ scopedKey, timestamp, value: result }]);
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      isKept = false;
+      isStored = false;
     }
-    const mayServe = isKept && used !== null && used.epoch < PRODUCER_EPOCH_MAX;
-    if (mayServe && this.#idle.length < LIMITS.idempotencyProducersMax) {
-      this.#idle.push({ producerId: used.producerId, epoch: used.epoch + 1 });
+    const isReusable = isStored && used !== null && used.epoch < PRODUCER_EPOCH_MAX;
+    if (isReusable && this.#idleProducers.length < LIMITS.idempotencyProducersMax) {
+      this.#idleProducers.push({ producerId: used.producerId, epoch: used.epoch + 1 });
     }
-    this.#table.end(scopedKey, { state: "answered", answer }, timestamp);
-    return { replayed, outcomes: outcomesOfAnswer(topic, answer) };
+    this.#table.end(scopedKey, { state: "completed", result }, timestamp);
+    return { replayed, outcomes: outcomesOfResult(topic, result) };
   }
 
-  /** Some records are not stored, or their outcome is unknown. */
+  /** Handles an attempt in which some records were not stored or have an unknown outcome. */
   async #fail(attempt: Attempt, intent: Intent, outcomes: readonly ProduceOutcome[]): Promise<IdempotentResult> {
     const { topic, scopedKey, before } = attempt;
-    let landed: readonly Piece[] | null = null;
+    let landed: readonly StoredRange[] | null = null;
     try {
       landed = await this.#storedRanges(topic, intent);
     } catch (thrown) {
-      // A partition cannot tell now.
+      // A partition is unavailable, so the stored ranges stay unknown.
       if (!(thrown instanceof SentinelError)) throw thrown;
     }
     const mismatch = outcomes.find((outcome) => !outcome.ok && isOffsetMismatch(outcome.error));
-    const isRejected = isOnOneNode(topic) || (mismatch !== undefined && before === null);
+    const isRejected = isUnreplicated(topic) || (mismatch !== undefined && before === null);
     if (landed?.length === 0 && isRejected) {
-      this.#table.giveUp(scopedKey);
-      // Without this record the next start finds out by itself that nothing is stored.
-      this.#appendFree(scopedKey);
+      this.#table.release(scopedKey);
+      // If this tombstone is lost, the next load also concludes that nothing was stored.
+      this.#appendTombstone(scopedKey);
     } else this.#table.end(scopedKey, { state: "interrupted", intent, landed }, this.#options.clock.nowMs());
     if (mismatch?.ok === false) throw mismatch.error;
     const durability = this.#options.producing.durabilityOf(topic, attempt.options);
@@ -329,38 +350,38 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     return { replayed: false, outcomes: [...stored, ...outcomes] };
   }
 
-  /** All that is stored of a request. Fails when a partition cannot tell. */
-  async #storedRanges(topic: Topic, intent: Intent): Promise<readonly Piece[]> {
-    const ask = (partition: PartitionId): Promise<ProducerState | null> => {
+  /** Returns all stored ranges of a request. Fails if a partition is unavailable. */
+  async #storedRanges(topic: Topic, intent: Intent): Promise<readonly StoredRange[]> {
+    const producerStateOf = (partition: PartitionId): Promise<ProducerState | null> => {
       const replica = replicaOf(topic, partition);
-      if (!isLedElsewhere(replica)) return committedProducer(replica, intent.producerId);
-      return this.#options.leaders().committedProducer(topic.entry.name, partition, intent.producerId);
+      if (!hasNonLocalLeader(replica)) return committedProducer(replica, intent.producerId);
+      return this.#options.partitionClient().committedProducer(topic.entry.name, partition, intent.producerId);
     };
-    return piecesOf(intent, await Promise.all(intent.runs.map(([partition]) => ask(partition))));
+    return allStoredRanges(intent, await Promise.all(intent.runs.map(([partition]) => producerStateOf(partition))));
   }
 }
 
-/** `producers`: what the partition of each run knows of the intent's producer. */
-function piecesOf(intent: Intent, producers: readonly (ProducerState | null)[]): Piece[] {
+/** `producers` holds the state of the intent's producer in each partition of `intent.runs`. */
+function allStoredRanges(intent: Intent, producers: readonly (ProducerState | null)[]): StoredRange[] {
   return [...intent.landed, ...intent.runs.flatMap((run, at) => storedRanges(producers[at]!, intent, run))];
 }
 
-function isOnOneNode({ entry }: Topic): boolean {
+function isUnreplicated({ entry }: Topic): boolean {
   return entry.assignment === null;
 }
 
-function isLedElsewhere({ isLeader, failure }: Replica): boolean {
+function hasNonLocalLeader({ isLeader, failure }: Replica): boolean {
   return !isLeader && failure === null;
 }
 
-function outcomesOfAnswer(topic: Topic, { route, pieces, durability }: KeyedAnswer): ProduceOutcome[] {
-  return outcomesOf(route, pieces, ackOf(topic, durability));
+function outcomesOfResult(topic: Topic, { route, pieces: ranges, durability }: StoredResult): ProduceOutcome[] {
+  return outcomesOf(route, ranges, ackOf(topic, durability));
 }
 
-function ackOf(topic: Topic, durability: KeyedAnswer["durability"]) {
+function ackOf(topic: Topic, durability: StoredResult["durability"]) {
   return { durability, logStartOf: (partition: number) => topic.replicas[partition]?.startOffset ?? 0 };
 }
 
-function ignoreRefusal(thrown: unknown): void {
-  assert(thrown instanceof SentinelError, () => `An append failed with ${thrown}`);
+function ignoreRejection(thrown: unknown): void {
+  assert(thrown instanceof SentinelError, () => `Unexpected append error: ${thrown}`);
 }

@@ -1,35 +1,35 @@
 /**
- * What is known of each idempotency key: a pure machine, fed by requests and, at a start, by the records of the internal
- * topic. It never forgets a key before its time: when it is full, new keys are refused.
+ * The state of each idempotency key, as a pure state machine driven by requests and by replaying the internal topic.
+ * Keys are never evicted early: a full table rejects new keys.
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { IdempotencyRecord, Intent, KeyedAnswer, Piece } from "./idempotency_records.ts";
+import type { IdempotencyRecord, Intent, StoredRange, StoredResult } from "./idempotency_records.ts";
 
-/** An attempt that ended before its answer was kept. */
+/** An attempt that ended before its result was stored. */
 export interface Interrupted {
   readonly state: "interrupted";
   readonly intent: Intent;
-  /** All that is stored of the request, once the partitions have told; null before. */
-  readonly landed: readonly Piece[] | null;
+  /** All stored ranges of the request, or null until the partitions have been queried. */
+  readonly landed: readonly StoredRange[] | null;
 }
 
 export type KeyState =
   | { readonly state: "in flight"; readonly hash: string }
   | Interrupted
-  | { readonly state: "answered"; readonly answer: KeyedAnswer }
+  | { readonly state: "completed"; readonly result: StoredResult }
   /** The key's stored record is invalid, so it is unknown whether its request was applied. */
   | { readonly state: "invalid" };
 
 interface Entry {
-  readonly is: KeyState;
+  readonly status: KeyState;
   readonly atMs: TimestampMs;
   readonly bytes: number;
 }
 
-/** Bytes of a row of three small numbers, of a character and of everything else that an entry has. */
-const ROW_BYTES = 80;
+/** Estimated memory use of one tuple of three small numbers, and the fixed overhead of one entry. */
+const TUPLE_BYTES = 80;
 const ENTRY_BYTES = 400;
 
 export interface IdempotencyTableOptions {
@@ -38,7 +38,7 @@ export interface IdempotencyTableOptions {
 }
 
 export class IdempotencyTable {
-  /** In the order of their last change. */
+  /** Ordered by last update. */
   readonly #entries = new Map<string, Entry>();
   readonly #keysMax: number;
   readonly #bytesMax: number;
@@ -53,7 +53,7 @@ export class IdempotencyTable {
     return this.#entries.size;
   }
 
-  /** What is known of a key, or null. Fails when it is of another request, or that one is still in work. */
+  /** Returns the state of a key, or null. Throws if the key belongs to a different request or is still in flight. */
   find(
     scopedKey: string,
     hash: string,
@@ -61,24 +61,24 @@ export class IdempotencyTable {
   ): Exclude<KeyState, { state: "in flight" | "invalid" }> | null {
     const entry = this.#entries.get(scopedKey);
     if (entry === undefined || isExpired(entry, nowMs)) return null;
-    const { is } = entry;
-    if (is.state === "invalid") {
+    const { status } = entry;
+    if (status.state === "invalid") {
       const detail = "The stored record of this idempotency key is invalid, so the outcome of the earlier request is " +
         "unknown. Check whether the topic has its records, and send them with a new key if not";
       throw new SentinelError("idempotency_mismatch", detail);
     }
-    if (hashOf(is) !== hash) {
-      throw new SentinelError("idempotency_mismatch", "The idempotency key was used with another request");
+    if (hashOf(status) !== hash) {
+      throw new SentinelError("idempotency_mismatch", "The idempotency key was already used for a different request");
     }
-    if (is.state === "in flight") {
-      throw new SentinelError("request_in_flight", "The request with this idempotency key is still being worked on");
+    if (status.state === "in flight") {
+      throw new SentinelError("request_in_flight", "The request with this idempotency key is still in flight");
     }
-    return is;
+    return status;
   }
 
   /**
-   * Marks a key as in work; `steps` is how many rows its route and its pieces have. Fails as `find` does, and with
-   * `overloaded` when there is no room for a new key.
+   * Marks a key as in flight. `steps` is the number of tuples in its route and ranges. Throws like `find`, and throws
+   * `overloaded` if the key is new and the table is full.
    */
   begin(scopedKey: string, hash: string, steps: number, nowMs: TimestampMs): void {
     this.expire(nowMs);
@@ -89,47 +89,47 @@ export class IdempotencyTable {
     if (known === undefined && isFull) {
       throw new SentinelError(
         "overloaded",
-        `There are ${this.#entries.size} idempotency keys in ${this.#bytes} bytes, which is the limit; ` +
-          "each is kept for a day",
+        `The idempotency key table is full (${this.#entries.size} keys, ${this.#bytes} bytes); ` +
+          "keys expire after one day",
       );
     }
     this.#put(scopedKey, { state: "in flight", hash }, bytes, nowMs);
   }
 
-  /** The attempt has ended, and this is known now. */
+  /** Records the state in which an attempt ended. */
   end(
     scopedKey: string,
-    is: Interrupted | { readonly state: "answered"; readonly answer: KeyedAnswer },
+    status: Interrupted | { readonly state: "completed"; readonly result: StoredResult },
     nowMs: number,
   ): void {
-    this.#put(scopedKey, is, bytesOf(scopedKey, stepsOf(is)), nowMs);
+    this.#put(scopedKey, status, bytesOf(scopedKey, stepsOf(status)), nowMs);
   }
 
-  /** As `end` for an attempt whose outcome is unknown, unless it has ended already. */
+  /** Ends an in-flight attempt with an unknown outcome. Does nothing if the attempt has already ended. */
   interrupt(scopedKey: string, intent: Intent, nowMs: TimestampMs): void {
-    if (this.#entries.get(scopedKey)?.is.state !== "in flight") return;
+    if (this.#entries.get(scopedKey)?.status.state !== "in flight") return;
     this.end(scopedKey, { state: "interrupted", intent, landed: null }, nowMs);
   }
 
-  /** Nothing was stored for the key: it is free again. */
-  giveUp(scopedKey: string): void {
+  /** Removes the key, so that it can be used again. */
+  release(scopedKey: string): void {
     const entry = this.#entries.get(scopedKey);
     if (entry === undefined) return;
     this.#entries.delete(scopedKey);
     this.#bytes -= entry.bytes;
   }
 
-  /** Forgets an answered request; returns whether there was one. */
-  forget(scopedKey: string): boolean {
-    if (this.#entries.get(scopedKey)?.is.state !== "answered") return false;
-    this.giveUp(scopedKey);
+  /** Releases the key if its request has completed. Returns whether it did. */
+  releaseCompleted(scopedKey: string): boolean {
+    if (this.#entries.get(scopedKey)?.status.state !== "completed") return false;
+    this.release(scopedKey);
     return true;
   }
 
-  /** Takes over a record of the internal topic, also when there is no room: it was promised. */
+  /** Applies a record of the internal topic, even if the table is full, because the key was already accepted. */
   replay({ scopedKey, timestamp, value }: IdempotencyRecord): void {
-    if (value === null) this.giveUp(scopedKey);
-    else if (value.type === "answer") this.end(scopedKey, { state: "answered", answer: value }, timestamp);
+    if (value === null) this.release(scopedKey);
+    else if (value.type === "answer") this.end(scopedKey, { state: "completed", result: value }, timestamp);
     else this.end(scopedKey, { state: "interrupted", intent: value, landed: null }, timestamp);
   }
 
@@ -138,47 +138,51 @@ export class IdempotencyTable {
     this.#put(scopedKey, { state: "invalid" }, bytesOf(scopedKey, 0), timestamp);
   }
 
-  /** Those whose attempts ended before their answers were kept. */
-  *interrupted(): Iterable<{ readonly scopedKey: string; readonly is: Interrupted }> {
-    for (const [scopedKey, { is }] of this.#entries) if (is.state === "interrupted") yield { scopedKey, is };
-  }
-
-  /** The partitions have told what is stored of an interrupted request. */
-  settle(scopedKey: string, landed: readonly Piece[]): void {
-    const entry = this.#entries.get(scopedKey);
-    if (entry?.is.state === "interrupted") this.#entries.set(scopedKey, { ...entry, is: { ...entry.is, landed } });
-  }
-
-  /** Forgets what is older than `idempotencyRetentionMs`, but nothing that is in work. */
-  expire(nowMs: TimestampMs): void {
-    for (const [scopedKey, entry] of this.#entries) {
-      if (entry.is.state === "in flight") continue;
-      if (!isExpired(entry, nowMs)) break;
-      this.giveUp(scopedKey);
+  /** The keys whose attempts ended before their results were stored. */
+  *interrupted(): Iterable<{ readonly scopedKey: string; readonly status: Interrupted }> {
+    for (const [scopedKey, { status }] of this.#entries) {
+      if (status.state === "interrupted") yield { scopedKey, status };
     }
   }
 
-  #put(scopedKey: string, is: KeyState, bytes: number, atMs: TimestampMs): void {
-    this.giveUp(scopedKey);
-    this.#entries.set(scopedKey, { is, bytes, atMs });
+  /** Records the ranges that the partitions reported for an interrupted request. */
+  setStoredRanges(scopedKey: string, landed: readonly StoredRange[]): void {
+    const entry = this.#entries.get(scopedKey);
+    if (entry?.status.state === "interrupted") {
+      this.#entries.set(scopedKey, { ...entry, status: { ...entry.status, landed } });
+    }
+  }
+
+  /** Removes keys older than `idempotencyRetentionMs`, except those in flight. */
+  expire(nowMs: TimestampMs): void {
+    for (const [scopedKey, entry] of this.#entries) {
+      if (entry.status.state === "in flight") continue;
+      if (!isExpired(entry, nowMs)) break;
+      this.release(scopedKey);
+    }
+  }
+
+  #put(scopedKey: string, status: KeyState, bytes: number, atMs: TimestampMs): void {
+    this.release(scopedKey);
+    this.#entries.set(scopedKey, { status, bytes, atMs });
     this.#bytes += bytes;
   }
 }
 
-function hashOf(is: Exclude<KeyState, { state: "invalid" }>): string {
-  if (is.state === "in flight") return is.hash;
-  return is.state === "answered" ? is.answer.hash : is.intent.hash;
+function hashOf(status: Exclude<KeyState, { state: "invalid" }>): string {
+  if (status.state === "in flight") return status.hash;
+  return status.state === "completed" ? status.result.hash : status.intent.hash;
 }
 
-function stepsOf(is: Exclude<KeyState, { state: "in flight" | "invalid" }>): number {
-  if (is.state === "answered") return is.answer.route.length + is.answer.pieces.length;
-  return is.intent.route.length + is.intent.runs.length + is.intent.landed.length;
+function stepsOf(status: Exclude<KeyState, { state: "in flight" | "invalid" }>): number {
+  if (status.state === "completed") return status.result.route.length + status.result.pieces.length;
+  return status.intent.route.length + status.intent.runs.length + status.intent.landed.length;
 }
 
 function bytesOf(scopedKey: string, steps: number): number {
-  return ENTRY_BYTES + 2 * scopedKey.length + ROW_BYTES * steps;
+  return ENTRY_BYTES + 2 * scopedKey.length + TUPLE_BYTES * steps;
 }
 
-function isExpired({ is, atMs }: Entry, nowMs: TimestampMs): boolean {
-  return is.state !== "in flight" && nowMs - atMs >= LIMITS.idempotencyRetentionMs;
+function isExpired({ status, atMs }: Entry, nowMs: TimestampMs): boolean {
+  return status.state !== "in flight" && nowMs - atMs >= LIMITS.idempotencyRetentionMs;
 }

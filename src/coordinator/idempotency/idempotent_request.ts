@@ -7,14 +7,16 @@ import { ByteWriter } from "../../bytes/byte_writer.ts";
 import { type ProducerState, SEQUENCE_MAX } from "../../storage/producer_states.ts";
 import type { PartitionRecords } from "../../partitions/produce/batching.ts";
 import type { AckDurability, ProduceOutcome, ProducerRecord } from "../../partitions/types.ts";
-import type { Intent, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
+import type { Intent, RouteStep, SequenceRange, StoredRange } from "./idempotency_records.ts";
 import { sha256 } from "@noble/hashes/sha2.js";
 
-/** The records of a request with an idempotency key: which partition each goes to, and where those that are stored lie. */
+/**
+ * Helpers for a request with an idempotency key: the partition of each record, and the offsets of those already stored.
+ */
 
 const SEQUENCE_COUNT = SEQUENCE_MAX + 1;
 
-/** The partitions of the records in the order of the request. */
+/** Run-length encodes the partitions of the records, in request order. */
 export function routeOf(runs: readonly PartitionRecords[]): RouteStep[] {
   const partitions: number[] = [];
   for (const { partition, indexes } of runs) for (const index of indexes) partitions[index] = partition;
@@ -32,64 +34,65 @@ export function remainingRecords(
   topic: string,
   records: readonly ProducerRecord[],
   route: readonly RouteStep[],
-  landed: readonly Piece[],
+  landed: readonly StoredRange[],
 ): PartitionRecords[] {
-  const rest: PartitionRecords[] = [];
+  const remaining: PartitionRecords[] = [];
   for (const [partition, indexes] of indexesByPartition(route)) {
-    const left = indexes.slice(countOf(landed, partition));
-    if (left.length > 0) {
-      rest.push({
+    const unstored = indexes.slice(countOf(landed, partition));
+    if (unstored.length > 0) {
+      remaining.push({
         topic,
         partition,
-        indexes: left,
-        records: left.map((index) => records[index]!.record),
+        indexes: unstored,
+        records: unstored.map((index) => records[index]!.record),
       });
     }
   }
-  return rest.sort((left, right) => left.partition - right.partition);
+  return remaining.sort((left, right) => left.partition - right.partition);
 }
 
 /**
- * How much of an attempt's run a partition has, by what it knows of the producer. The epoch is the request's own, so what
- * is there is the run's beginning. What a partition remembers no longer lies before the oldest batch that it does.
+ * Derives from a partition's producer state which records of an attempt it has stored. The epoch is exclusive to the
+ * request, so they form a prefix of the sequence range. Records whose batches are no longer in the producer state are
+ * taken to directly precede the oldest retained batch.
  */
 export function storedRanges(
   producer: ProducerState | null,
   { epoch }: Intent,
-  [partition, first, count]: SequencedRun,
-): Piece[] {
+  [partition, first, count]: SequenceRange,
+): StoredRange[] {
   if (producer === null || producer.epoch !== epoch) return [];
-  const pieces: [PartitionId, Offset, number][] = [];
+  const ranges: [PartitionId, Offset, number][] = [];
   for (const { firstSequence, lastSequence, baseOffset } of producer.batches) {
     const begin = distance(first, firstSequence);
     const end = distance(first, lastSequence) + 1;
-    // It is of an earlier attempt, or, with older intents, of an earlier request.
+    // The batch belongs to an earlier attempt or, for older intents, to an earlier request.
     if (begin >= count || end > count) continue;
-    const before = pieces.at(-1);
-    if (before === undefined) pieces.push([partition, baseOffset - begin, end]);
+    const before = ranges.at(-1);
+    if (before === undefined) ranges.push([partition, baseOffset - begin, end]);
     else if (before[1] + before[2] === baseOffset) before[2] += end - begin;
-    else pieces.push([partition, baseOffset, end - begin]);
+    else ranges.push([partition, baseOffset, end - begin]);
   }
-  return pieces;
+  return ranges;
 }
 
-/** How many sequences lie from one to the other. */
+/** The distance between two sequence numbers, allowing for wraparound. */
 function distance(from: number, to: number): number {
   return (to - from + SEQUENCE_COUNT) % SEQUENCE_COUNT;
 }
 
-/** The stored records as outcomes: one for each piece. */
+/** Returns one produce outcome per stored range. */
 export function outcomesOf(
   route: readonly RouteStep[],
-  pieces: readonly Piece[],
+  ranges: readonly StoredRange[],
   ack: { readonly durability: AckDurability; readonly logStartOf: (partition: number) => number },
 ): ProduceOutcome[] {
-  const left = indexesByPartition(route);
-  return pieces.map(([partition, first, count]) => {
-    const indexes = left.get(partition)?.splice(0, count) ?? [];
+  const unassigned = indexesByPartition(route);
+  return ranges.map(([partition, first, count]) => {
+    const indexes = unassigned.get(partition)?.splice(0, count) ?? [];
     assert(
       indexes.length === count,
-      () => `${count} records of partition ${partition} where ${indexes.length} are due`,
+      () => `Stored range of partition ${partition} has ${count} records, but only ${indexes.length} are routed there`,
     );
     const { durability } = ack;
     const logStart = ack.logStartOf(partition);
@@ -97,8 +100,8 @@ export function outcomesOf(
   });
 }
 
-function countOf(pieces: readonly Piece[], partition: number): number {
-  return pieces.reduce((sum, piece) => sum + (piece[0] === partition ? piece[2] : 0), 0);
+function countOf(ranges: readonly StoredRange[], partition: number): number {
+  return ranges.reduce((sum, range) => sum + (range[0] === partition ? range[2] : 0), 0);
 }
 
 function indexesByPartition(route: readonly RouteStep[]): Map<number, number[]> {
@@ -112,7 +115,7 @@ function indexesByPartition(route: readonly RouteStep[]): Map<number, number[]> 
   return found;
 }
 
-/** What an idempotency key is bound to, and what tells one request from another. */
+/** Idempotency key validation, key scoping and request hashing. */
 
 /** Visible ASCII. */
 const KEY_REGEXP = /^[\x21-\x7e]+$/;
@@ -126,7 +129,7 @@ export function assertIdempotencyKey(key: string): void {
   );
 }
 
-/** Keys belong to one incarnation of a topic; a topic id has no space. */
+/** Scopes a key to a topic id, so a recreated topic starts without keys. Topic ids contain no spaces. */
 export function scopedKey(topicId: string, key: string): string {
   return `${topicId} ${key}`;
 }
@@ -135,22 +138,22 @@ export function topicIdOf(scopedKey: string): string {
   return scopedKey.slice(0, scopedKey.indexOf(" "));
 }
 
-/** SHA-256 over all that a produce request says, so that no other request has it. */
+/** A SHA-256 hash of the records and the expected offset, used to detect the reuse of a key for a different request. */
 export function requestHash(records: readonly ProducerRecord[], expectedOffset: Offset | undefined): string {
   const hash = sha256.create();
-  const front = new ByteWriter();
-  front.int64(expectedOffset ?? -1);
+  const prefix = new ByteWriter();
+  prefix.int64(expectedOffset ?? -1);
   const bytes = (value: Uint8Array | null): void => {
-    front.int32(value === null ? -1 : value.length);
-    hash.update(front.written);
-    front.at = 0;
+    prefix.int32(value === null ? -1 : value.length);
+    hash.update(prefix.written);
+    prefix.at = 0;
     if (value !== null) hash.update(value);
   };
   const encoder = new TextEncoder();
   for (const { record, partition } of records) {
-    front.int32(partition ?? -1);
-    front.int64(record.timestamp ?? -1);
-    front.int32(record.headers.length);
+    prefix.int32(partition ?? -1);
+    prefix.int64(record.timestamp ?? -1);
+    prefix.int32(record.headers.length);
     bytes(record.key);
     bytes(record.value);
     for (const { key, value } of record.headers) {
@@ -158,6 +161,6 @@ export function requestHash(records: readonly ProducerRecord[], expectedOffset: 
       bytes(value);
     }
   }
-  hash.update(front.written);
+  hash.update(prefix.written);
   return encodeBase64(hash.digest());
 }

@@ -1,6 +1,6 @@
 /**
- * All partitions of an internal topic whose records are the state of something: groups, idempotency keys. Each is
- * coordinated where its leader is; a key belongs to one partition, by Kafka's hash.
+ * Manages one shard per partition of an internal topic that stores coordinator state (groups or idempotency keys). The
+ * partition leader is the coordinator, and keys map to partitions by Kafka's hash.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -10,93 +10,96 @@ import { CoordinatorShard, type CoordinatorShardOptions, type CoordinatorStateMa
 
 export interface CoordinatorRuntimeOptions<R, M> extends Omit<CoordinatorShardOptions<R, M>, "replica"> {
   readonly topics: TopicRegistry;
-  /** The internal topic: made when something is first asked for. */
+  /** The internal topic, created on first use. */
   readonly topic: string;
   readonly partitions: number;
   readonly config: TopicConfig;
 }
 
 export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
-  readonly #coordinated: CoordinatorRuntimeOptions<R, M>;
-  #partitions: readonly CoordinatorShard<R, M>[] = [];
+  readonly #options: CoordinatorRuntimeOptions<R, M>;
+  #shards: readonly CoordinatorShard<R, M>[] = [];
 
   constructor(options: CoordinatorRuntimeOptions<R, M>) {
-    this.#coordinated = options;
+    this.#options = options;
   }
 
-  /** At the start, when the topics are open: the existing partitions are loaded in the background. */
+  /** Called at startup, after the topics are open. Loads the existing partitions in the background. */
   open(): void {
-    const { topics, topic } = this.#coordinated;
+    const { topics, topic } = this.#options;
     topics.onChange.add((name) => {
-      if (name === topic) this.#follow();
+      if (name === topic) this.#syncShards();
     });
-    this.#follow();
+    this.#syncShards();
   }
 
-  /** Whether the internal topic is known; without it nothing was ever coordinated. */
+  /** Whether the internal topic is known. Without it, there is no coordinator state. */
   get isOpen(): boolean {
-    return this.#partitions.length > 0;
+    return this.#shards.length > 0;
   }
 
   get isLoading(): boolean {
-    return this.#partitions.some(({ machine }) => machine === "coordinator_loading");
+    return this.#shards.some(({ machine }) => machine === "coordinator_loading");
   }
 
-  /** Resolves when no partition is being read. */
+  /** Resolves when no partition is loading. */
   async whenLoaded(): Promise<void> {
-    await Promise.all(this.#partitions.map(({ loaded }) => loaded));
+    await Promise.all(this.#shards.map(({ loaded }) => loaded));
   }
 
-  /** Makes the internal topic when there is none. Fails as making a topic does. */
+  /** Creates the internal topic if needed, and propagates topic creation errors. */
   async prepare(): Promise<void> {
     if (this.isOpen) return;
-    const { topics, topic, partitions, config } = this.#coordinated;
+    const { topics, topic, partitions, config } = this.#options;
     await topics.getOrCreate(topic, { partitions, config });
     await this.whenLoaded();
   }
 
-  /** What coordinates a key, or why it cannot be asked here. */
+  /** Returns the state machine for a key, or an error code if this node cannot serve it. */
   of(key: string): M | ErrorCode {
-    return this.#partitionOf(key)?.machine ?? "coordinator_unavailable";
+    return this.#shardOf(key)?.machine ?? "coordinator_unavailable";
   }
 
   /**
-   * Resolves when `of(key)` knows all that any coordinator has acknowledged before this call, or refuses: a node that was
-   * replaced has found that out by then.
+   * A read barrier. After it resolves, `of(key)` either reflects every write acknowledged before the call or returns an
+   * error, because a deposed leader has stepped down by then.
    */
   async confirm(key: string): Promise<void> {
-    await this.#partitionOf(key)?.replica.confirmLeadership?.()?.catch(() => {});
+    await this.#shardOf(key)?.replica.confirmLeadership?.()?.catch(() => {});
   }
 
-  /** The node that coordinates a key; null: none is known now. */
+  /** The node that coordinates a key, or null if unknown. */
   coordinatorOf(key: string): NodeId | null {
-    return this.#partitionOf(key)?.replica.leader ?? null;
+    return this.#shardOf(key)?.replica.leader ?? null;
   }
 
   *machines(): IterableIterator<M> {
-    for (const { machine } of this.#partitions) if (typeof machine !== "string") yield machine;
+    for (const { machine } of this.#shards) if (typeof machine !== "string") yield machine;
   }
 
-  /** At the beginning of a stop: loading ends. */
-  endLoads(): void {
-    for (const partition of this.#partitions) if (typeof partition.machine === "string") partition.close();
+  /** Cancels all loads. Called at the start of shutdown. */
+  cancelLoads(): void {
+    for (const partition of this.#shards) if (typeof partition.machine === "string") partition.close();
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #partitionOf(key: string): CoordinatorShard<R, M> | undefined {
-    return this.#partitions[partitionOfKey(key, this.#partitions.length)];
+  #shardOf(key: string): CoordinatorShard<R, M> | undefined {
+    return this.#shards[partitionOfKey(key, this.#shards.length)];
   }
 
-  /** The replicas may be others by now: a node makes its own after it has heard of the topic. */
-  #follow(): void {
-    const { topics, topic } = this.#coordinated;
-    const before = this.#partitions;
-    this.#partitions = (topics.get(topic)?.replicas ?? []).map((replica, at) => {
+  /**
+   * Replaces the shards whose replica objects have changed. A node creates its local replicas after it learns of the
+   * topic.
+   */
+  #syncShards(): void {
+    const { topics, topic } = this.#options;
+    const before = this.#shards;
+    this.#shards = (topics.get(topic)?.replicas ?? []).map((replica, at) => {
       const known = before[at];
       if (known?.replica === replica) return known;
       known?.close();
-      return new CoordinatorShard({ ...this.#coordinated, replica });
+      return new CoordinatorShard({ ...this.#options, replica });
     });
   }
 }
@@ -111,11 +114,11 @@ function javaHashCode(text: string): number {
 const INT32_MIN = -2_147_483_648;
 
 /**
- * Which partition of an internal topic a key lives in: `abs(hashCode) % partitions`, as Kafka computes it for groups
- * (GroupMetadataManager.partitionFor), so that a log of Kafka's keeps its groups where they are.
+ * Maps a key to a partition of an internal topic with `abs(hashCode) % partitions`. This matches Kafka's
+ * GroupMetadataManager.partitionFor, so groups in a log written by Kafka stay in the same partitions.
  */
 export function partitionOfKey(key: string, partitions: number): number {
   const hash = javaHashCode(key);
-  // Utils.abs: the one int32 whose absolute value is none becomes 0.
+  // Like Kafka's Utils.abs, map INT32_MIN to 0, because its absolute value overflows.
   return (hash === INT32_MIN ? 0 : Math.abs(hash)) % partitions;
 }

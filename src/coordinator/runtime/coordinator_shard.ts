@@ -1,9 +1,10 @@
 /**
- * One partition of an internal topic with the state that is kept in it. The state is in memory while this node leads the
- * partition, and for one epoch: another one may have begun without the last records of the one before.
+ * One partition of an internal topic and the state machine built from it. The state is in memory only while this node
+ * leads the partition, and is reloaded for each epoch, because a new epoch may lack the last records of the previous
+ * one.
  *
- * A start is a load, and so is a failover: the records are read in the background. When the role changes, the machine ends
- * at once, also in the middle of a load.
+ * Startup and failover both load the records in the background. A role change unloads the state machine immediately,
+ * even during a load.
  */
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import type { Epoch } from "../../base/ids.ts";
@@ -11,26 +12,26 @@ import { LIMITS } from "../../base/limits.ts";
 import { InternalLog, type InternalLogOptions, type ReplayTarget } from "./internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
 
-/** State that is made of a partition's records. */
+/** State that is built by replaying a partition's records. */
 export interface CoordinatorStateMachine<R> extends ReplayTarget<R> {
-  /** Every record was read: learns what `begin` needs of other nodes. Called again after a failure. */
+  /** Called after the replay to fetch what `onLoaded` needs from other nodes. Retried if it fails. */
   prepare?(): Promise<void>;
-  /** From now on it is asked, and may append. */
-  begin(): void;
-  /** This node coordinates no longer, or only with a new machine: waiting calls are answered with `not_coordinator`. */
-  end(): void;
+  /** From now on, the state machine receives requests and may append. */
+  onLoaded(): void;
+  /** This instance is no longer the coordinator. It must fail its pending requests with `not_coordinator`. */
+  onUnloaded(): void;
 }
 
 export interface CoordinatorShardOptions<R, M> extends Omit<InternalLogOptions<R>, "epoch"> {
-  readonly make: (log: InternalLog<R>) => M;
+  readonly createStateMachine: (log: InternalLog<R>) => M;
 }
 
-/** A machine and its time. */
+/** The state machine of one leader epoch. */
 interface Term<M> {
   readonly epoch: Epoch;
   readonly machine: M;
-  /** Why the machine cannot be asked, or null. */
-  fault: ErrorCode | null;
+  /** Why the state machine cannot serve requests, or null. */
+  error: ErrorCode | null;
 }
 
 export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
@@ -41,8 +42,8 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
   constructor(options: CoordinatorShardOptions<R, M>) {
     this.#options = options;
     const { replica, onError } = options;
-    replica.onRole.add(this.#follow);
-    this.#follow();
+    replica.onRole.add(this.#onRoleChange);
+    this.#onRoleChange();
     if (this.#term === null && replica.failure !== null) onError(replica.failure);
   }
 
@@ -50,45 +51,47 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
     return this.#options.replica;
   }
 
-  /** What coordinates now, or why nothing does. */
+  /** The active state machine, or an error code if there is none. */
   get machine(): M | ErrorCode {
     const term = this.#term;
-    if (term !== null) return term.fault ?? term.machine;
+    if (term !== null) return term.error ?? term.machine;
     return this.replica.failure === null ? "not_coordinator" : "coordinator_unavailable";
   }
 
-  /** Resolves when the load that is under way is over, whatever came of it. */
+  /** Resolves when the current load finishes, successfully or not. */
   get loaded(): Promise<void> {
     return this.#loading;
   }
 
-  /** Ends the machine, and follows the replica no longer. */
+  /** Unloads the state machine and stops listening for role changes. */
   close(): void {
-    this.replica.onRole.delete(this.#follow);
-    this.#end();
+    this.replica.onRole.delete(this.#onRoleChange);
+    this.#unload();
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  readonly #follow = (): void => {
+  readonly #onRoleChange = (): void => {
     const { isLeader, epoch } = this.replica;
     if (isLeader && this.#term?.epoch === epoch) return;
-    this.#end();
+    this.#unload();
     if (isLeader) this.#loading = this.#load(epoch);
   };
 
-  #end(): void {
+  #unload(): void {
     const term = this.#term;
     this.#term = null;
-    term?.machine.end();
+    term?.machine.onUnloaded();
   }
 
   async #load(epoch: Epoch): Promise<void> {
     const log = new InternalLog({ ...this.#options, epoch });
-    const term: Term<M> = { epoch, machine: this.#options.make(log), fault: "coordinator_loading" };
+    const term: Term<M> = { epoch, machine: this.#options.createStateMachine(log), error: "coordinator_loading" };
     this.#term = term;
     const current = (): M => {
-      if (this.#term !== term) throw new SentinelError("not_coordinator", "The partition has another leader now");
+      if (this.#term !== term) {
+        throw new SentinelError("not_coordinator", "Partition leadership changed during the load");
+      }
       return term.machine;
     };
     try {
@@ -98,9 +101,9 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
       });
     } catch (thrown) {
       if (this.#term !== term) return;
-      term.fault = "coordinator_unavailable";
+      term.error = "coordinator_unavailable";
       // Discard the state that was loaded so far.
-      term.machine.end();
+      term.machine.onUnloaded();
       this.#options.onError(asSentinelError(thrown));
       return;
     }
@@ -108,7 +111,7 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
       await new Promise<void>((resolve) => void this.#options.clock.after(LIMITS.raftTickMs, resolve));
     }
     if (this.#term !== term) return;
-    term.fault = null;
-    term.machine.begin();
+    term.error = null;
+    term.machine.onLoaded();
   }
 }

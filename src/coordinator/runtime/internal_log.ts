@@ -1,7 +1,7 @@
 /**
- * One partition of an internal topic, as the broker uses it to keep state of its own: all committed records are read
- * once, then records are appended. It is for one epoch: in the next one every append is refused, so that an earlier
- * coordinator can change nothing.
+ * One partition of an internal topic, used as a coordinator's log: all committed records are replayed once, and then
+ * new records are appended. An instance is bound to one leader epoch. Its appends are rejected in later epochs, which
+ * fences a deposed coordinator.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type Epoch, partitionName, type TimestampMs } from "../../base/ids.ts";
@@ -62,7 +62,7 @@ export class InternalLog<R> {
       // Compaction has removed the last records.
       if (batches.length === 0) return;
       for (const batch of batches) {
-        // A control batch is Raft's or a transaction's.
+        // Skip Raft and transaction control batches.
         if (!batch.isControl) await this.#apply(batch, next, target);
         next = batch.endOffset;
       }
@@ -84,19 +84,19 @@ export class InternalLog<R> {
       onError(error);
       return Promise.reject(error);
     }
-    const room = this.#isDraining ? null : replica.waitForRoom();
-    if (!this.#isDraining && room === null) return this.#appendNow(batch);
+    const capacity = this.#isDraining ? null : replica.waitForCapacity();
+    if (!this.#isDraining && capacity === null) return this.#appendNow(batch);
     if (this.#queue.length >= LIMITS.internalAppendsQueuedMax) {
-      const detail = `${this.#queue.length} appends of the broker wait for ${this.#name}, which is the limit`;
+      const detail = `The append queue of ${this.#name} is full (${this.#queue.length} appends)`;
       return Promise.reject(new SentinelError("overloaded", detail));
     }
     return new Promise((resolve, reject) => {
       this.#queue.push({ batch, settle: (acknowledged) => void acknowledged.then(resolve, reject) });
-      if (room !== null) void this.#drain(room);
+      if (capacity !== null) void this.#drain(capacity);
     });
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   get #name(): string {
     const { topic, partition } = this.#options.replica;
@@ -108,20 +108,20 @@ export class InternalLog<R> {
     await replica.append([batch], { epoch }).acknowledged;
   }
 
-  /** Appends what had no room, one after another: records must not overtake each other. */
-  async #drain(firstRoom: Promise<void>): Promise<void> {
+  /** Appends the queued batches one at a time as capacity becomes available, preserving their order. */
+  async #drain(firstCapacity: Promise<void>): Promise<void> {
     const { replica } = this.#options;
     this.#isDraining = true;
-    let room: Promise<void> | null = firstRoom;
+    let capacity: Promise<void> | null = firstCapacity;
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       try {
-        for (; room !== null; room = replica.waitForRoom()) await room;
+        for (; capacity !== null; capacity = replica.waitForCapacity()) await capacity;
         next.settle(this.#appendNow(next.batch));
       } catch (thrown) {
         next.settle(Promise.reject(asSentinelError(thrown)));
       }
       this.#queue.shift();
-      if (this.#queue.length > 0) room = replica.waitForRoom();
+      if (this.#queue.length > 0) capacity = replica.waitForCapacity();
     }
     this.#isDraining = false;
   }
@@ -134,7 +134,7 @@ export class InternalLog<R> {
         ? {}
         : { plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) }),
     });
-    if (isRecordsDecodeError(records)) throw this.#damaged(from, records.error);
+    if (isRecordsDecodeError(records)) throw this.#corruptionError(from, records.error);
     for (const stored of records) {
       const record = format.decode(stored);
       if (record === null) continue;
@@ -151,7 +151,7 @@ export class InternalLog<R> {
     }
   }
 
-  #damaged(offset: number, fault: string): SentinelError {
-    return new SentinelError("storage_error", `${this.#name} is damaged at offset ${offset}: ${fault}`);
+  #corruptionError(offset: number, reason: string): SentinelError {
+    return new SentinelError("storage_error", `${this.#name} is corrupt at offset ${offset}: ${reason}`);
   }
 }

@@ -1,4 +1,4 @@
-/** What a coordinator asks of the controller and of the leaders of other partitions: any node may be one. */
+/** The operations that a coordinator needs from the controller and from partition leaders, which can be on any node. */
 import { SentinelError } from "../../base/errors.ts";
 import { type Offset, type PartitionId, partitionName, type ProducerId } from "../../base/ids.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
@@ -22,13 +22,13 @@ export interface PartitionClient extends PartitionStateSource {
   fetch(request: FetchRequest): PendingFetch;
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset>;
   /**
-   * What the partition knows of a producer, once all of it is committed; null: nothing. Fails with `not_leader`, or as the
-   * partition's log did.
+   * Returns a producer's state in the partition once all of its batches are committed, or null if it has none. Fails
+   * with `not_leader`, or with the error of a failed log.
    */
   committedProducer(topic: string, partition: PartitionId, producerId: ProducerId): Promise<ProducerState | null>;
 }
 
-/** `Leaders.committedProducer` where this node leads. */
+/** Implements `PartitionClient.committedProducer` for a partition that this node leads. */
 export async function committedProducer(replica: Replica, producerId: ProducerId): Promise<ProducerState | null> {
   const { epoch } = replica;
   while (true) {
@@ -37,55 +37,55 @@ export async function committedProducer(replica: Replica, producerId: ProducerId
     if (replica.epoch !== epoch) throw notLeader(replica);
     const producer = replica.producer(producerId);
     if (producer === null || producer.batches.at(-1)!.lastOffset < replica.highWatermark) return producer;
-    await advanced(replica);
+    await waitForAdvance(replica);
   }
 }
 
-/** Resolves when the partition has committed more, or has another role. */
-function advanced({ onAdvance, onRole }: Replica): Promise<void> {
+/** Resolves when the replica's high watermark advances or its role changes. */
+function waitForAdvance({ onAdvance, onRole }: Replica): Promise<void> {
   return new Promise((resolve) => {
-    const end = (): void => {
-      onAdvance.delete(end);
-      onRole.delete(end);
+    const onChange = (): void => {
+      onAdvance.delete(onChange);
+      onRole.delete(onChange);
       resolve();
     };
-    onAdvance.add(end);
-    onRole.add(end);
+    onAdvance.add(onChange);
+    onRole.add(onChange);
   });
 }
 
-/** How a coordinator reads partitions: always as their leaders have them, since other replicas learn later what is committed. */
+/** Coordinators always read from the partition leader, because a follower's high watermark lags behind. */
 
-/** The log of a partition, to be read: a replica that leads, or what its leader has told. */
+/** A readable partition log: either the local leader replica or a proxy for the leader on another node. */
 export interface ReadableLog {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly startOffset: Offset;
   readonly visibleHighWatermark: Offset;
-  /** Why it cannot be read, or null. */
+  /** Why the log is unreadable, or null. */
   readonly failure: SentinelError | null;
-  /** Whole batches from `from` on, which is not below `startOffset`. */
+  /** Reads complete batches starting at `from`, which must not be below `startOffset`. */
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<readonly RecordBatch[]>;
 }
 
-/** The logs of these partitions, in their order, as they are now. */
+/** Returns the leaders' logs for these partitions, in the same order, with their current offsets. */
 export async function leaderLogs(
-  leaders: PartitionClient,
+  client: PartitionClient,
   replicas: readonly Replica[],
 ): Promise<readonly ReadableLog[]> {
   const topics = [...new Set(replicas.filter(isWrongNode).map(({ topic }) => topic))];
   if (topics.length === 0) return replicas;
-  const states = await leaders.partitionStates(topics);
+  const states = await client.partitionStates(topics);
   return replicas.map((replica) => {
     if (!isWrongNode(replica)) return replica;
     const state = states[topics.indexOf(replica.topic)]?.[replica.partition];
-    return new LeaderLog(leaders, replica, state);
+    return new LeaderLog(client, replica, state);
   });
 }
 
-/** Calls `wake` when one of the logs that other nodes lead has got more. Returns what ends that. */
+/** Calls `wake` when a log that is led by another node grows. Returns a function that cancels the watch. */
 export function watchLeaderLogs(
-  leaders: PartitionClient,
+  client: PartitionClient,
   logs: readonly ReadableLog[],
   waitMs: number,
   wake: () => void,
@@ -95,10 +95,10 @@ export function watchLeaderLogs(
     return [{ topic: log.topic, partition: log.partition, offset: log.visibleHighWatermark, maxBytes: 1 }];
   });
   let pending: PendingFetch | null = null;
-  let isOver = false;
+  let isCancelled = false;
   const watch = async (): Promise<void> => {
-    while (!isOver && partitions.length > 0) {
-      pending = leaders.fetch({ partitions, minBytes: 1, maxBytes: 1, waitMs, isPeek: true });
+    while (!isCancelled && partitions.length > 0) {
+      pending = client.fetch({ partitions, minBytes: 1, maxBytes: 1, waitMs, isPeek: true });
       const fetched = await pending.result;
       // One unreadable partition must not block the others.
       partitions = partitions.flatMap((each, at) => {
@@ -110,7 +110,7 @@ export function watchLeaderLogs(
   };
   watch().catch(wake);
   return () => {
-    isOver = true;
+    isCancelled = true;
     pending?.cancel();
   };
 }
@@ -121,16 +121,16 @@ class LeaderLog implements ReadableLog {
   readonly startOffset: Offset;
   readonly visibleHighWatermark: Offset;
   readonly failure: SentinelError | null;
-  readonly #leaders: PartitionClient;
+  readonly #client: PartitionClient;
 
-  constructor(leaders: PartitionClient, { topic, partition }: Replica, state: PartitionState | undefined) {
-    this.#leaders = leaders;
+  constructor(client: PartitionClient, { topic, partition }: Replica, state: PartitionState | undefined) {
+    this.#client = client;
     this.topic = topic;
     this.partition = partition;
     this.startOffset = state?.start ?? 0;
     this.visibleHighWatermark = state?.highWatermark ?? 0;
     const isKnown = state !== undefined && state.offline === undefined;
-    const detail = `The leader of ${partitionName(topic, partition)} cannot be asked now`;
+    const detail = `The leader of ${partitionName(topic, partition)} is unavailable`;
     this.failure = isKnown ? null : new SentinelError("not_leader", detail);
   }
 
@@ -138,7 +138,7 @@ class LeaderLog implements ReadableLog {
     const { topic, partition } = this;
     const partitions = [{ topic, partition, offset: from, maxBytes }];
     const request = { partitions, minBytes: 0, maxBytes, waitMs: 0, isPeek: true };
-    const [fetched] = await this.#leaders.fetch(request).result;
+    const [fetched] = await this.#client.fetch(request).result;
     if (fetched!.error !== undefined) throw fetched!.error;
     return fetched!.batches;
   }

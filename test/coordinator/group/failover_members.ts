@@ -1,4 +1,4 @@
-/** Members of a group that do what clients do while its coordinator moves, and a model of what they may be told. */
+/** Group members that behave like real clients during coordinator failovers. A model checks every response. */
 import {
   readAssignment,
   writeAssignment,
@@ -11,62 +11,62 @@ import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC, GroupModel } from "../../simulati
 
 export type MemberCalls = Pick<GroupsApi, "join" | "sync" | "heartbeat" | "leave" | "commitOffsets" | "fetchOffsets">;
 
-/** Where the members are. */
-export interface MembersWorld<Groups = GroupsApi> {
+/** The environment in which the members run. */
+export interface MembersEnvironment<Groups = GroupsApi> {
   readonly random: Pick<SeededRandom, "below">;
-  /** Members end what they do. */
+  /** Set when the members must stop. */
   readonly isOver: boolean;
-  /** For a few turns of the event loop, or until the end. */
+  /** Waits for up to `turnsMax` event-loop ticks, or until the run ends. */
   pause(turnsMax: number): Promise<void>;
-  /** Whom a member holds for the coordinator. */
+  /** The node that a member currently believes is the coordinator. */
   coordinator(): { readonly groups: Groups };
 }
 
-const GONE: ReadonlySet<string | null> = new Set(["unknown_member", "illegal_generation", "member_fenced"]);
+const FENCING_ERRORS: ReadonlySet<string | null> = new Set(["unknown_member", "illegal_generation", "member_fenced"]);
 
-export class MovingMembers {
-  readonly #world: MembersWorld<MemberCalls>;
+export class FailoverMembers {
+  readonly #env: MembersEnvironment<MemberCalls>;
   readonly #sessionMs: number;
   readonly #model = new GroupModel();
   readonly seen = { generations: 0, commits: 0, moved: 0 };
 
-  constructor(world: MembersWorld<MemberCalls>, sessionMs: number) {
-    this.#world = world;
+  constructor(env: MembersEnvironment<MemberCalls>, sessionMs: number) {
+    this.#env = env;
     this.#sessionMs = sessionMs;
   }
 
   async run(name: string): Promise<void> {
     let memberId = "";
-    while (!this.#world.isOver) {
-      await this.#world.pause(10);
+    while (!this.#env.isOver) {
+      await this.#env.pause(10);
       const joined = await this.#join(memberId);
       if (joined.error === "not_coordinator") this.seen.moved += 1;
-      if (GONE.has(joined.error)) memberId = "";
+      if (FENCING_ERRORS.has(joined.error)) memberId = "";
       if (joined.error !== null) continue;
       memberId = joined.memberId;
       const partitions = await this.#sync(name, joined);
-      if (partitions !== null) await this.#read(joined, partitions);
-      if (this.#world.random.below(4) > 0) continue;
-      await this.#world.coordinator().groups.leave(GROUP, [{ memberId, instanceId: null }]);
+      if (partitions !== null) await this.#consume(joined, partitions);
+      if (this.#env.random.below(4) > 0) continue;
+      await this.#env.coordinator().groups.leave(GROUP, [{ memberId, instanceId: null }]);
       memberId = "";
     }
   }
 
-  /** What is committed is what a reader may see. */
-  async show(partition: number): Promise<number | null> {
-    const before = this.#model.moment;
-    const { error, offsets } = await this.#world.coordinator().groups.fetchOffsets(GROUP, [{
+  /** Fetches a committed offset and checks it against the model. */
+  async fetchCommitted(partition: number): Promise<number | null> {
+    const before = this.#model.snapshot;
+    const { error, offsets } = await this.#env.coordinator().groups.fetchOffsets(GROUP, [{
       topic: GROUP_TOPIC,
       partition,
     }]);
     if (error !== null) return null;
     const offset = offsets[0]!.committed?.offset ?? null;
-    this.#model.show(partition, offset, before);
+    this.#model.onOffsetFetched(partition, offset, before);
     return offset ?? 0;
   }
 
   #join(memberId: string): Promise<JoinResult> {
-    return this.#world.coordinator().groups.join(GROUP, {
+    return this.#env.coordinator().groups.join(GROUP, {
       memberId,
       instanceId: null,
       clientId: "client",
@@ -80,41 +80,41 @@ export class MovingMembers {
     });
   }
 
-  /** The member's partitions, or null without any: then it joins again. */
+  /** Returns the member's assigned partitions, or null if SyncGroup failed and the member must rejoin. */
   async #sync(name: string, { memberId, generation, members }: JoinResult): Promise<readonly number[] | null> {
-    const before = this.#model.moment;
+    const before = this.#model.snapshot;
     const owned = new Map(members.map((member, at) => [member.memberId, partitionsOf(at, members.length)]));
     const assignments = new Map(
       [...owned].map(([id, own]) => [id, writeAssignment(own.map((partition) => ({ topic: GROUP_TOPIC, partition })))]),
     );
-    const claim = { memberId, instanceId: null, generation, protocolType: null, protocolName: null };
-    const synced = await this.#world.coordinator().groups.sync(GROUP, { ...claim, assignments });
+    const identity = { memberId, instanceId: null, generation, protocolType: null, protocolName: null };
+    const synced = await this.#env.coordinator().groups.sync(GROUP, { ...identity, assignments });
     if (synced.error !== null) return null;
     const partitions = (readAssignment(synced.assignment) ?? []).map(({ partition }) => partition);
-    this.#model.own(`${name} ${memberId}`, generation, partitions, before);
+    this.#model.onAssigned(`${name} ${memberId}`, generation, partitions, before);
     this.seen.generations += 1;
     return partitions;
   }
 
-  async #read({ memberId, generation }: JoinResult, partitions: readonly number[]): Promise<void> {
-    const { random } = this.#world;
-    const claim = { memberId, instanceId: null, generation };
-    for (let steps = random.below(20); steps > 0 && !this.#world.isOver; steps--) {
-      await this.#world.pause(6);
-      const error = await this.#world.coordinator().groups.heartbeat(GROUP, claim);
-      // A new coordinator may still read: the member goes on.
+  async #consume({ memberId, generation }: JoinResult, partitions: readonly number[]): Promise<void> {
+    const { random } = this.#env;
+    const identity = { memberId, instanceId: null, generation };
+    for (let steps = random.below(20); steps > 0 && !this.#env.isOver; steps--) {
+      await this.#env.pause(6);
+      const error = await this.#env.coordinator().groups.heartbeat(GROUP, identity);
+      // The new coordinator may still be loading, so retry.
       if (error === "coordinator_loading" || error === "not_coordinator") continue;
       if (error !== null) return;
       const partition = partitions[random.below(partitions.length)];
       if (partition === undefined) continue;
-      const shown = await this.show(partition);
-      if (shown === null) continue;
-      const before = this.#model.moment;
-      this.#model.ask(partition, shown + 1);
-      const position = { topic: GROUP_TOPIC, partition, offset: shown + 1, leaderEpoch: -1, metadata: "" };
-      const [outcome] = await this.#world.coordinator().groups.commitOffsets(GROUP, claim, [position]);
+      const committed = await this.fetchCommitted(partition);
+      if (committed === null) continue;
+      const before = this.#model.snapshot;
+      this.#model.onCommitSent(partition, committed + 1);
+      const commit = { topic: GROUP_TOPIC, partition, offset: committed + 1, leaderEpoch: -1, metadata: "" };
+      const [outcome] = await this.#env.coordinator().groups.commitOffsets(GROUP, identity, [commit]);
       if (outcome!.error !== null) continue;
-      this.#model.acknowledge(partition, shown + 1, generation, before);
+      this.#model.onCommitAcknowledged(partition, committed + 1, generation, before);
       this.seen.commits += 1;
     }
   }

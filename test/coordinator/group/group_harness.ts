@@ -1,4 +1,4 @@
-/** One group with members that have names: what scripts and random walks ask of it, and its answers as lines. */
+/** Drives one `ClassicGroup` with named members for scripts and randomized tests, and formats its results as text. */
 import assert from "node:assert/strict";
 import type { ErrorCode } from "../../../src/base/errors.ts";
 import {
@@ -9,9 +9,9 @@ import {
 } from "../../../src/coordinator/group/consumer_protocol.ts";
 import { ClassicGroup } from "../../../src/coordinator/group/classic_group.ts";
 import type {
-  GroupAnswer,
   GroupEffect,
   GroupRecord,
+  GroupResult,
   GroupSettings,
   JoinRequest,
   Now,
@@ -45,14 +45,14 @@ export class GroupHarness {
   group: ClassicGroup;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];
-  /** Appends that have not come back. */
+  /** The in-flight appends. */
   readonly pending = new Map<number, readonly GroupRecord[]>();
-  /** Called for each answer. */
-  onAnswer: (ticket: RequestId, answer: GroupAnswer) => void = () => {};
+  /** Called for each response. */
+  onResponse: (requestId: RequestId, result: GroupResult) => void = () => {};
   nowMs = 0;
-  /** Somebody sets the clock. */
-  clockSetMs = 0;
-  #nextTicket = 1;
+  /** The wall-clock adjustment, to simulate clock changes. */
+  clockOffsetMs = 0;
+  #nextRequestId = 1;
   #nextId = 1;
 
   constructor(settings: GroupSettings = GROUP_SETTINGS) {
@@ -61,7 +61,7 @@ export class GroupHarness {
   }
 
   get now(): Now {
-    return { monotonicMs: this.nowMs, wallMs: WALL_MS + this.nowMs + this.clockSetMs };
+    return { monotonicMs: this.nowMs, wallMs: WALL_MS + this.nowMs + this.clockOffsetMs };
   }
 
   join(name: string, options: JoinOptions): RequestId {
@@ -80,19 +80,19 @@ export class GroupHarness {
       requiresKnownMemberId: options.requiresKnownMemberId ?? true,
       supportsSkippingAssignment: options.supportsSkippingAssignment ?? true,
     };
-    return this.ask((ticket) => this.group.join(request, ticket, this.now));
+    return this.submit((requestId) => this.group.join(request, requestId, this.now));
   }
 
   sync(
-    claim: { memberId: string; generation: number; instanceId?: string | null },
+    identity: { memberId: string; generation: number; instanceId?: string | null },
     assignments: ReadonlyMap<string, readonly TopicPartition[]>,
   ): RequestId {
     const encoded = new Map([...assignments].map(([memberId, partitions]) => [memberId, writeAssignment(partitions)]));
-    const request = { instanceId: null, ...claim, protocolType: null, protocolName: null, assignments: encoded };
-    return this.ask((ticket) => this.group.sync(request, ticket, this.now));
+    const request = { instanceId: null, ...identity, protocolType: null, protocolName: null, assignments: encoded };
+    return this.submit((requestId) => this.group.sync(request, requestId, this.now));
   }
 
-  commit(claim: { memberId: string; generation: number }, partition: TopicPartition, offset: number): RequestId {
+  commit(identity: { memberId: string; generation: number }, partition: TopicPartition, offset: number): RequestId {
     const committed = {
       offset,
       leaderEpoch: -1,
@@ -101,38 +101,38 @@ export class GroupHarness {
       expireTimestampMs: -1,
       topicId: null,
     };
-    return this.ask((ticket) =>
-      this.group.commit({ instanceId: null, ...claim, offsets: [{ ...partition, committed }] }, ticket, this.now)
+    return this.submit((requestId) =>
+      this.group.commit({ instanceId: null, ...identity, offsets: [{ ...partition, committed }] }, requestId, this.now)
     );
   }
 
-  ask(request: (ticket: RequestId) => void): RequestId {
-    const ticket = this.#nextTicket++;
-    request(ticket);
-    return ticket;
+  submit(request: (requestId: RequestId) => void): RequestId {
+    const requestId = this.#nextRequestId++;
+    request(requestId);
+    return requestId;
   }
 
-  /** What the group wants done: answers are handed on, appends wait in `pending`. */
-  take(): readonly GroupEffect[] {
-    const effects = this.group.take();
+  /** Executes the group's effects: responses go to `onResponse`, and appends are queued in `pending`. */
+  drainEffects(): readonly GroupEffect[] {
+    const effects = this.group.drainEffects();
     for (const effect of effects) {
       if (effect.kind === "append") this.pending.set(effect.write, effect.records);
-      else this.onAnswer(effect.ticket, effect.answer);
+      else this.onResponse(effect.requestId, effect.result);
     }
     this.group.assertInvariants();
     return effects;
   }
 
-  /** The oldest append comes back: appends are answered in their order. */
-  settle(failure: ErrorCode | null): void {
+  /** Completes the oldest append, because appends complete in order. */
+  completeAppend(failure: ErrorCode | null): void {
     const [write] = this.pending.keys();
-    assert.ok(write !== undefined, "nothing is to be stored");
+    assert.ok(write !== undefined, "no append is pending");
     if (failure === null) this.records.push(...this.pending.get(write)!);
     this.pending.delete(write);
     this.group.appended(write, failure, this.now);
   }
 
-  /** Moves time, running what becomes due on the way. */
+  /** Advances the clock and fires due timers. */
   advance(ms: number, onTick: () => void = () => {}): void {
     const untilMs = this.nowMs + ms;
     while (this.group.deadlineMs <= untilMs) {
@@ -143,7 +143,7 @@ export class GroupHarness {
     this.nowMs = untilMs;
   }
 
-  /** The process is gone, and a new one reads what was stored. */
+  /** Simulates a crash and restart: rebuilds the group from the stored records. */
   restart(): void {
     this.pending.clear();
     this.group = new ClassicGroup("g", this.settings);
@@ -157,7 +157,9 @@ export function formatRecord(record: GroupRecord): string {
   }
   if (record.type === "lease") {
     const { generation, value } = record;
-    return `lease ${generation} ${value === null ? "ended" : `${value.isLive ? "has" : "gave back"} ${value.offsets}`}`;
+    return `lease ${generation} ${
+      value === null ? "deleted" : `${value.isLive ? "holds" : "released"} ${value.offsets}`
+    }`;
   }
   if (record.type === "leased partition") {
     return `${record.topic}-${record.partition} ${
@@ -176,16 +178,18 @@ export function formatAssignment(assignment: Uint8Array): string {
   return `[${partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(" ")}]`;
 }
 
-export function formatAnswer(answer: GroupAnswer): string {
-  if (answer.error !== null) {
-    return answer.kind === "join" && answer.error === "member_id_required"
-      ? `${answer.error} ${answer.memberId}`
-      : answer.error;
+export function formatResult(result: GroupResult): string {
+  if (result.error !== null) {
+    return result.kind === "join" && result.error === "member_id_required"
+      ? `${result.error} ${result.memberId}`
+      : result.error;
   }
-  if (answer.kind === "done") return "done";
-  if (answer.kind === "sync") return formatAssignment(answer.assignment);
-  const { generation, protocolName, leader, memberId, members, skipAssignment } = answer;
-  const listed = members.map((member) => `${member.memberId} reads ${readSubscription(member.metadata)?.join(" ")}`);
-  return `generation ${generation}, ${protocolName}, leader ${leader}, is ${memberId}` +
-    (listed.length === 0 ? "" : `, assigns ${listed.join(", ")}`) + (skipAssignment ? ", as before" : "");
+  if (result.kind === "done") return "done";
+  if (result.kind === "sync") return formatAssignment(result.assignment);
+  const { generation, protocolName, leader, memberId, members, skipAssignment } = result;
+  const listed = members.map((member) =>
+    `${member.memberId} subscribes ${readSubscription(member.metadata)?.join(" ")}`
+  );
+  return `generation ${generation}, ${protocolName}, leader ${leader}, member ${memberId}` +
+    (listed.length === 0 ? "" : `, members ${listed.join(", ")}`) + (skipAssignment ? ", skip assignment" : "");
 }

@@ -13,18 +13,18 @@ const COMMITTED: CommittedOffset = {
   topicId: null,
 };
 
-test("a topic's groups are those with a position of it or with a commit under way", () => {
+test("GroupOffsets indexes a group by topic while it has a committed offset or an in-flight commit", () => {
   const totals = emptyTotals();
-  const groupsOf = (topic: string): string[] => [...totals.groupsOf.get(topic) ?? []];
+  const groupsOf = (topic: string): string[] => [...totals.groupsByTopic.get(topic) ?? []];
   const [one, other] = [new GroupOffsets("one", totals), new GroupOffsets("other", totals)];
   one.apply("orders", 0, COMMITTED);
   one.apply("orders", 1, COMMITTED);
   one.apply("clicks", 0, COMMITTED);
   const commit = [{ topic: "orders", partition: 0, committed: COMMITTED }];
-  other.begin(commit);
+  other.beginCommit(commit);
   assert.deepEqual(groupsOf("orders"), ["one", "other"]);
   assert.deepEqual(groupsOf("clicks"), ["one"]);
-  other.settle(commit, false);
+  other.completeCommit(commit, false);
   one.apply("orders", 0, null);
   assert.deepEqual(groupsOf("orders"), ["one"]);
   one.apply("orders", 1, null);

@@ -16,7 +16,7 @@ const OPTIONS: Partial<Settings> = {
   offsetsExpiryCheckMs: 60_000,
   offsetsRetentionMinutes: 60,
 };
-const NOBODY: MemberIdentity = { memberId: "", instanceId: null, generation: -1 };
+const NO_MEMBER: MemberIdentity = { memberId: "", instanceId: null, generation: -1 };
 
 function joinRequest(memberId = "", changes: Partial<JoinGroupRequest> = {}): JoinGroupRequest {
   return {
@@ -34,12 +34,12 @@ function joinRequest(memberId = "", changes: Partial<JoinGroupRequest> = {}): Jo
   };
 }
 
-function position(topic: string, partition: number, offset: number, metadata = "") {
+function offsetAt(topic: string, partition: number, offset: number, metadata = "") {
   return { topic, partition, offset, leaderEpoch: -1, metadata };
 }
 
-async function commit(groups: GroupsApi, groupId: string, claim: MemberIdentity, partition: number, offset: number) {
-  const [outcome] = await groups.commitOffsets(groupId, claim, [position("t", partition, offset)]);
+async function commit(groups: GroupsApi, groupId: string, identity: MemberIdentity, partition: number, offset: number) {
+  const [outcome] = await groups.commitOffsets(groupId, identity, [offsetAt("t", partition, offset)]);
   return outcome!.error;
 }
 
@@ -49,8 +49,8 @@ async function offsetOf(groups: GroupsApi, groupId: string, partition: number): 
   return fetched.offsets[0]!.committed?.offset ?? null;
 }
 
-/** One member alone, in a generation of its own, with all four partitions. */
-async function joinAlone(groups: GroupsApi, groupId = "g"): Promise<JoinResult> {
+/** Joins and syncs a single member that owns all four partitions. */
+async function joinSingleMember(groups: GroupsApi, groupId = "g"): Promise<JoinResult> {
   const joined = await groups.join(groupId, joinRequest());
   assert.equal(joined.error, null);
   const assignment = writeAssignment([0, 1, 2, 3].map((partition) => ({ topic: "t", partition })));
@@ -67,7 +67,7 @@ async function joinAlone(groups: GroupsApi, groupId = "g"): Promise<JoinResult> 
   return joined;
 }
 
-function claimOf({ memberId, generation }: JoinResult): MemberIdentity {
+function identityOf({ memberId, generation }: JoinResult): MemberIdentity {
   return { memberId, instanceId: null, generation };
 }
 
@@ -84,10 +84,10 @@ async function reopen(opened: OpenedBroker, broker: Broker = opened.broker): Pro
   return next;
 }
 
-test("a new consumer goes on where the group has committed, also after a restart", async () => {
+test("GroupService keeps committed offsets and members across a restart", async () => {
   const first = await withTopic();
-  const joined = await joinAlone(first.broker.groups);
-  assert.equal(await commit(first.broker.groups, "g", claimOf(joined), 1, 42), null);
+  const joined = await joinSingleMember(first.broker.groups);
+  assert.equal(await commit(first.broker.groups, "g", identityOf(joined), 1, 42), null);
   assert.equal(await offsetOf(first.broker.groups, "g", 1), 42);
   await using second = await reopen(first);
   assert.equal(await offsetOf(second.broker.groups, "g", 1), 42);
@@ -96,18 +96,18 @@ test("a new consumer goes on where the group has committed, also after a restart
   assert.equal(description.state, "Stable");
   assert.deepEqual(description.members.map((member) => member.memberId), [joined.memberId]);
   assert.equal(description.members[0]!.partitions.length, 4);
-  assert.equal(await second.broker.groups.heartbeat("g", claimOf(joined)), null);
+  assert.equal(await second.broker.groups.heartbeat("g", identityOf(joined)), null);
 });
 
-test("a commit must name a valid offset of an existing partition", async () => {
+test("OffsetCommit requires a valid offset, bounded metadata and an existing partition", async () => {
   await using opened = await withTopic();
   const { groups } = opened.broker;
-  const outcomes = await groups.commitOffsets("g", NOBODY, [
-    position("t", 99, 1),
-    position("nothing", 0, 1),
-    position("t", 0, 2 ** 53),
-    position("t", 1, 1, "m".repeat(4_097)),
-    position("t", 2, 1, "m".repeat(4_096)),
+  const outcomes = await groups.commitOffsets("g", NO_MEMBER, [
+    offsetAt("t", 99, 1),
+    offsetAt("nothing", 0, 1),
+    offsetAt("t", 0, 2 ** 53),
+    offsetAt("t", 1, 1, "m".repeat(4_097)),
+    offsetAt("t", 2, 1, "m".repeat(4_096)),
   ]);
   assert.deepEqual(outcomes.map(({ error }) => error), [
     "unknown_partition",
@@ -119,7 +119,7 @@ test("a commit must name a valid offset of an existing partition", async () => {
   assert.deepEqual((await groups.fetchOffsets("g", null)).offsets.map(({ partition }) => partition), [2]);
 });
 
-test("the offsets topic is made when a group is asked for, and clients cannot change it", async () => {
+test("GroupService creates the offsets topic on first use, and clients cannot modify it", async () => {
   await using opened = await withTopic();
   const { broker } = opened;
   assert.equal(broker.partitionCount(OFFSETS_TOPIC), null);
@@ -133,81 +133,81 @@ test("the offsets topic is made when a group is asked for, and clients cannot ch
   await assert.rejects(broker.createTopic(OFFSETS_TOPIC), { code: "invalid_topic" });
 });
 
-test("two members share, and one that falls silent loses its part", async () => {
+test("GroupService rebalances when a second member joins, and evicts a member whose session expires", async () => {
   await using opened = await withTopic();
   const { groups } = opened.broker;
-  const first = await joinAlone(groups);
+  const first = await joinSingleMember(groups);
   const joining = groups.join("g", joinRequest());
-  assert.equal(await groups.heartbeat("g", claimOf(first)), "rebalance_in_progress");
+  assert.equal(await groups.heartbeat("g", identityOf(first)), "rebalance_in_progress");
   const [again, second] = await Promise.all([groups.join("g", joinRequest(first.memberId)), joining]);
   assert.equal(again.generation, 2);
   assert.equal(again.leader, first.memberId);
   assert.deepEqual(again.members.map(({ memberId }) => memberId), [first.memberId, second.memberId]);
   assert.deepEqual(second.members, []);
   const waiting = groups.sync("g", {
-    ...claimOf(second),
+    ...identityOf(second),
     protocolType: null,
     protocolName: null,
     assignments: new Map(),
   });
   const lead = groups.sync("g", {
-    ...claimOf(again),
+    ...identityOf(again),
     protocolType: null,
     protocolName: null,
     assignments: new Map([[second.memberId, writeAssignment([{ topic: "t", partition: 3 }])]]),
   });
   assert.deepEqual([...(await waiting).assignment], [...writeAssignment([{ topic: "t", partition: 3 }])]);
   assert.equal((await lead).assignment.length, 0);
-  assert.equal(await commit(groups, "g", claimOf(first), 0, 5), "illegal_generation");
+  assert.equal(await commit(groups, "g", identityOf(first), 0, 5), "illegal_generation");
   opened.clock.advance(9_000);
-  assert.equal(await groups.heartbeat("g", claimOf(second)), null);
+  assert.equal(await groups.heartbeat("g", identityOf(second)), null);
   opened.clock.advance(1_000);
-  assert.equal(await groups.heartbeat("g", claimOf(again)), "unknown_member");
-  assert.equal(await groups.heartbeat("g", claimOf(second)), "rebalance_in_progress");
+  assert.equal(await groups.heartbeat("g", identityOf(again)), "unknown_member");
+  assert.equal(await groups.heartbeat("g", identityOf(second)), "rebalance_in_progress");
 });
 
-test("a topic's end is the end of its positions", async () => {
+test("GroupService deletes the committed offsets of a deleted topic", async () => {
   const first = await withTopic();
-  await commit(first.broker.groups, "g", NOBODY, 0, 7);
+  await commit(first.broker.groups, "g", NO_MEMBER, 0, 7);
   await first.broker.deleteTopic("t");
   await first.broker.createTopic("t");
   await using second = await reopen(first);
   assert.equal(await offsetOf(second.broker.groups, "g", 0), null);
 });
 
-test("positions of a topic that was made again do not count, though a crash kept them", async () => {
+test("GroupService ignores the old offsets of a recreated topic, even if their tombstones were lost", async () => {
   const first = await withTopic();
-  await commit(first.broker.groups, "g", NOBODY, 0, 7);
+  await commit(first.broker.groups, "g", NO_MEMBER, 0, 7);
   first.disk.failNext("write", "no_space", { suffix: "__consumer_offsets-1/00000000000000000000.log" });
   first.disk.failNext("write", "no_space", { suffix: "__consumer_offsets-0/00000000000000000000.log" });
   await first.broker.deleteTopic("t");
   await first.broker.createTopic("t");
   await using second = await reopen(first);
   assert.equal(await offsetOf(second.broker.groups, "g", 0), null);
-  await commit(second.broker.groups, "g", NOBODY, 0, 3);
+  await commit(second.broker.groups, "g", NO_MEMBER, 0, 3);
   assert.equal(await offsetOf(second.broker.groups, "g", 0), 3);
 });
 
-test("positions expire after the retention, and the group with the last of them", async () => {
+test("GroupService expires offsets after the retention period, and deletes the group with its last offset", async () => {
   const first = await withTopic();
-  await commit(first.broker.groups, "g", NOBODY, 0, 7);
+  await commit(first.broker.groups, "g", NO_MEMBER, 0, 7);
   first.clock.advance(3_600_000 - 60_000);
   assert.equal(await offsetOf(first.broker.groups, "g", 0), 7);
   first.clock.advance(60_000);
-  await commit(first.broker.groups, "other", NOBODY, 0, 1);
+  await commit(first.broker.groups, "other", NO_MEMBER, 0, 1);
   assert.deepEqual((await first.broker.groups.list()).groups.map(({ groupId }) => groupId), ["other"]);
   await using second = await reopen(first);
   assert.equal(await offsetOf(second.broker.groups, "g", 0), null);
   assert.equal(await offsetOf(second.broker.groups, "other", 0), 1);
 });
 
-test("deleting: groups with members stay, positions of what is read stay", async () => {
+test("GroupService rejects deleting a group with members, or the offsets of a subscribed topic", async () => {
   await using opened = await withTopic();
   const { broker } = opened;
   const { groups } = broker;
   await broker.createTopic("u");
-  const joined = await joinAlone(groups);
-  await groups.commitOffsets("g", claimOf(joined), [position("t", 0, 1), position("u", 0, 2)]);
+  const joined = await joinSingleMember(groups);
+  await groups.commitOffsets("g", identityOf(joined), [offsetAt("t", 0, 1), offsetAt("u", 0, 2)]);
   assert.equal(await groups.delete("g"), "group_not_empty");
   assert.equal(await groups.delete("nothing"), "unknown_group");
   assert.equal(await groups.deleteOffsets("nothing", []), "unknown_group");
@@ -223,11 +223,11 @@ test("deleting: groups with members stay, positions of what is read stay", async
   assert.deepEqual((await groups.list()).groups, []);
 });
 
-test("lag is what a group has not read yet", async () => {
+test("GroupService reports lag as the distance from the committed offset to the log end", async () => {
   await using opened = await withTopic();
   const { broker } = opened;
   for (const value of ["a", "b", "c"]) await produce(broker, "t", value, 1);
-  await commit(broker.groups, "g", NOBODY, 1, 1);
+  await commit(broker.groups, "g", NO_MEMBER, 1, 1);
   const lags = [
     { groupId: "g", topic: "t", partition: 1, offset: 1, end: 3, lag: 2, advancedMs: opened.clock.nowMs() },
   ];
@@ -237,10 +237,10 @@ test("lag is what a group has not read yet", async () => {
   assert.equal((await values(broker, "t", 1)).length, 3);
 });
 
-test("a stop answers whoever waits for a rebalance", async () => {
+test("GroupService fails pending joins with NOT_COORDINATOR at shutdown", async () => {
   await using opened = await withTopic();
   const { broker } = opened;
-  await joinAlone(broker.groups);
+  await joinSingleMember(broker.groups);
   const joining = broker.groups.join("g", joinRequest());
   await Promise.resolve();
   broker.endWaits();
@@ -248,16 +248,16 @@ test("a stop answers whoever waits for a rebalance", async () => {
   assert.equal((await broker.groups.join("g", joinRequest())).error, "not_coordinator");
 });
 
-test("a group of a partition that cannot be stored to gets errors, and no answer that is not true", async () => {
+test("GroupService acknowledges neither commits nor assignments after a storage error", async () => {
   await using opened = await withTopic();
   const { broker, disk } = opened;
-  await commit(broker.groups, "g", NOBODY, 0, 1);
+  await commit(broker.groups, "g", NO_MEMBER, 0, 1);
   disk.failNext("sync", "io", { suffix: ".log" });
-  assert.equal(await commit(broker.groups, "g", NOBODY, 0, 2), "not_coordinator");
+  assert.equal(await commit(broker.groups, "g", NO_MEMBER, 0, 2), "not_coordinator");
   assert.equal(await offsetOf(broker.groups, "g", 0), 1);
   const joined = await broker.groups.join("g", joinRequest());
   const sync = {
-    ...claimOf(joined),
+    ...identityOf(joined),
     protocolType: null,
     protocolName: null,
     assignments: new Map<string, Uint8Array>(),
@@ -265,11 +265,11 @@ test("a group of a partition that cannot be stored to gets errors, and no answer
   assert.equal((await broker.groups.sync("g", sync)).error, "not_coordinator");
 });
 
-test("group ids have bounds", async () => {
+test("GroupService rejects empty and oversized group ids, and unknown member ids", async () => {
   await using opened = await withTopic();
   const { groups } = opened.broker;
   assert.equal((await groups.join("", joinRequest())).error, "invalid_group_id");
-  assert.equal(await commit(groups, "x".repeat(1_025), NOBODY, 0, 1), "invalid_group_id");
+  assert.equal(await commit(groups, "x".repeat(1_025), NO_MEMBER, 0, 1), "invalid_group_id");
   assert.equal((await groups.fetchOffsets("", null)).error, "invalid_group_id");
   assert.equal((await groups.join("g", joinRequest("made-up"))).error, "unknown_member");
 });

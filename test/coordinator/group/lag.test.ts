@@ -17,7 +17,7 @@ const lagAt = (offset: number, lag = 1): GroupLag => ({
   advancedMs: 0,
 });
 
-/** A partition whose record at an offset came that many seconds after 1970. */
+/** Builds a partition in which the record at offset N has a timestamp of N seconds. */
 function open() {
   const reads: number[] = [];
   const read = (offset: number) => {
@@ -30,19 +30,19 @@ function open() {
   return { times: new TimeLag(topics, new ManualClock(100_000)), reads };
 }
 
-test("a lag is as old as its first record; where there is none it is 0, and a trimmed record is not waited for", async () => {
+test("TimeLag returns the age of the first uncommitted record, 0 without lag, and skips trimmed records", async () => {
   const { times, reads } = open();
   assert.deepEqual(await times.read([lagAt(40), lagAt(90), lagAt(90, 0), lagAt(2)]), [60_000, 10_000, 0, 95_000]);
   assert.deepEqual(reads, [40, 90, 5]);
 });
 
-test("a group that stands still is not looked up again", async () => {
+test("TimeLag caches the timestamp for a stalled group", async () => {
   const { times, reads } = open();
   for (let round = 0; round < 3; round++) await times.read([lagAt(40)]);
   assert.deepEqual(reads, [40]);
 });
 
-test("groupLagReadsMax: so many are looked up for one question, and the others are not known", async () => {
+test("TimeLag reads at most groupLagReadsMax offsets per call and reports the rest as unknown", async () => {
   const { times, reads } = open();
   const found = await times.read(Array.from({ length: LIMITS.groupLagReadsMax + 1 }, (_, at) => lagAt(10 + at)));
   assert.equal(reads.length, LIMITS.groupLagReadsMax);

@@ -1,14 +1,14 @@
-/** Members that do at random what clients do, right and wrong, and a model that says what they may be told. */
+/** Group members that send random valid and invalid requests. A model checks every response. */
 import assert from "node:assert/strict";
 import { readAssignment } from "../../../src/coordinator/group/consumer_protocol.ts";
-import type { GroupAnswer, JoinResult, SyncResult, TopicPartition } from "../../../src/coordinator/group/types.ts";
+import type { GroupResult, JoinResult, SyncResult, TopicPartition } from "../../../src/coordinator/group/types.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { GROUP_SETTINGS, GroupHarness } from "./group_harness.ts";
 
 const PARTITIONS: readonly TopicPartition[] = [0, 1, 2, 3, 4].map((partition) => ({ topic: "t", partition }));
 const SESSION_MS = 10_000;
 const REBALANCE_MS = 20_000;
-/** A rebalance that nobody disturbs ends within this: one delay, one wait for who is gone, one session. */
+/** The longest that an undisturbed rebalance can take: the initial delay, plus rebalance and session timeouts. */
 const SETTLE_MS = 3_000 + 2 * REBALANCE_MS + 2 * SESSION_MS;
 const STEP_MS = 1_000;
 
@@ -17,7 +17,7 @@ interface Member {
   readonly instanceId: string | null;
   memberId: string;
   generation: number;
-  /** `owner`: it has an assignment and believes in it. */
+  /** `owner`: the member has an assignment that it believes is current. */
   state: "out" | "joining" | "joined" | "syncing" | "owner" | "silent";
   joined: JoinResult | null;
   isNewStyle: boolean;
@@ -29,19 +29,19 @@ interface Commit {
 }
 
 export class RandomMembers {
-  readonly #driver = new GroupHarness({ ...GROUP_SETTINGS, groupMaxSize: 8 });
+  readonly #harness = new GroupHarness({ ...GROUP_SETTINGS, groupMaxSize: 8 });
   readonly #random: SeededRandom;
   readonly #members: Member[];
-  readonly #asked = new Map<number, (answer: GroupAnswer) => void>();
-  /** Generation to partition to who was told that it owns it. */
-  readonly #told = new Map<number, Map<number, string>>();
-  /** Partition to the position that was acknowledged last. */
+  readonly #callbacks = new Map<number, (result: GroupResult) => void>();
+  /** The member that was assigned each partition, by generation. */
+  readonly #owners = new Map<number, Map<number, string>>();
+  /** The last acknowledged offset of each partition. */
   readonly #acknowledged = new Map<number, number>();
-  /** Commits that were taken and have not come back, in order. */
-  #taken: Commit[] = [];
+  /** The accepted commits that are still in flight, in order. */
+  #inFlightCommits: Commit[] = [];
   #generationMax = 0;
   #offset = 0;
-  readonly seen = { stable: 0, restarts: 0, fenced: 0, refused: 0, commits: 0 };
+  readonly seen = { stable: 0, restarts: 0, fenced: 0, failedAppends: 0, commits: 0 };
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
@@ -54,27 +54,27 @@ export class RandomMembers {
       joined: null,
       isNewStyle: at !== 4,
     }));
-    this.#driver.onAnswer = (ticket, answer) => {
-      const heard = this.#asked.get(ticket);
-      this.#asked.delete(ticket);
-      heard?.(answer);
+    this.#harness.onResponse = (requestId, result) => {
+      const onResult = this.#callbacks.get(requestId);
+      this.#callbacks.delete(requestId);
+      onResult?.(result);
     };
   }
 
   run(steps: number): void {
     for (let step = 0; step < steps; step++) {
       this.#step();
-      this.#take();
+      this.#drainEffects();
       this.#check();
     }
-    this.#settleDown();
+    this.#stabilize();
   }
 
   #step(): void {
     const choice = this.#random.below(100);
     const member = this.#random.pick(this.#members);
     if (choice < 62) this.#act(member);
-    else if (choice < 78) this.#driver.advance(this.#random.below(4_000), () => this.#take());
+    else if (choice < 78) this.#harness.advance(this.#random.below(4_000), () => this.#drainEffects());
     else if (choice < 92) this.#settleOne(null);
     else if (choice < 94) member.state = "silent";
     else if (choice < 96) this.#leave(member);
@@ -84,7 +84,7 @@ export class RandomMembers {
     else this.#replace(member);
   }
 
-  /** What a client does next. */
+  /** Performs the client's next protocol step. */
   #act(member: Member): void {
     switch (member.state) {
       case "out":
@@ -102,7 +102,7 @@ export class RandomMembers {
 
   #join(member: Member): void {
     member.state = "joining";
-    const ticket = this.#driver.join(member.name, {
+    const requestId = this.#harness.join(member.name, {
       memberId: member.memberId,
       instanceId: member.instanceId,
       sessionMs: SESSION_MS,
@@ -111,19 +111,19 @@ export class RandomMembers {
       requiresKnownMemberId: member.isNewStyle,
       supportsSkippingAssignment: this.#random.below(2) === 0,
     });
-    this.#asked.set(ticket, (answer) => this.#onJoined(member, answer as JoinResult));
+    this.#callbacks.set(requestId, (result) => this.#onJoined(member, result as JoinResult));
   }
 
-  #onJoined(member: Member, answer: JoinResult): void {
+  #onJoined(member: Member, result: JoinResult): void {
     if (member.state !== "joining") return;
     member.state = "out";
-    if (answer.error === "member_id_required") member.memberId = answer.memberId;
-    else if (answer.error === "unknown_member" || answer.error === "member_fenced") this.#forget(member);
-    if (answer.error !== null) return;
-    assert.ok(answer.generation >= this.#generationMax, `generation ${answer.generation} after ${this.#generationMax}`);
-    member.memberId = answer.memberId;
-    member.generation = answer.generation;
-    member.joined = answer;
+    if (result.error === "member_id_required") member.memberId = result.memberId;
+    else if (result.error === "unknown_member" || result.error === "member_fenced") this.#resetMemberId(member);
+    if (result.error !== null) return;
+    assert.ok(result.generation >= this.#generationMax, `generation ${result.generation} after ${this.#generationMax}`);
+    member.memberId = result.memberId;
+    member.generation = result.generation;
+    member.joined = result;
     member.state = "joined";
   }
 
@@ -137,45 +137,47 @@ export class RandomMembers {
         assignments.get(joined.members[at % joined.members.length]!.memberId)!.push(partition)
       );
     }
-    const claim = { memberId: member.memberId, generation: member.generation, instanceId: member.instanceId };
+    const identity = { memberId: member.memberId, generation: member.generation, instanceId: member.instanceId };
     const { generation } = member;
-    this.#asked.set(
-      this.#driver.sync(claim, assignments),
-      (answer) => this.#onSynced(member, generation, answer as SyncResult),
+    this.#callbacks.set(
+      this.#harness.sync(identity, assignments),
+      (result) => this.#onSynced(member, generation, result as SyncResult),
     );
   }
 
-  #onSynced(member: Member, generation: number, answer: SyncResult): void {
-    if (answer.error === null) this.#own(member, generation, answer);
+  #onSynced(member: Member, generation: number, result: SyncResult): void {
+    if (result.error === null) this.#own(member, generation, result);
     if (member.state !== "syncing" || member.generation !== generation) return;
-    member.state = answer.error === null ? "owner" : "out";
-    if (answer.error === "unknown_member" || answer.error === "member_fenced") this.#forget(member);
+    member.state = result.error === null ? "owner" : "out";
+    if (result.error === "unknown_member" || result.error === "member_fenced") this.#resetMemberId(member);
   }
 
-  /** I29: at most one owner of a partition in a generation, and it is a member; the generation is one that is stored. */
-  #own(member: Member, generation: number, answer: SyncResult): void {
+  /** I29: a partition has at most one owner per generation. Also checks that the generation is stored. */
+  #own(member: Member, generation: number, result: SyncResult): void {
     this.#generationMax = Math.max(this.#generationMax, generation);
-    const partitions = readAssignment(answer.assignment);
+    const partitions = readAssignment(result.assignment);
     assert.ok(partitions !== null);
-    let owners = this.#told.get(generation);
-    if (owners === undefined) this.#told.set(generation, owners = new Map());
+    let owners = this.#owners.get(generation);
+    if (owners === undefined) this.#owners.set(generation, owners = new Map());
     const owner = member.instanceId ?? member.name;
     for (const { partition } of partitions) {
       const other: string = owners.get(partition) ?? owner;
-      assert.equal(other, owner, `partition ${partition} of generation ${generation} belongs to two`);
+      assert.equal(other, owner, `partition ${partition} has two owners in generation ${generation}`);
       owners.set(partition, owner);
     }
-    const stored = this.#driver.records.some((record) =>
+    const stored = this.#harness.records.some((record) =>
       record.type === "group" && record.value?.generation === generation
     );
-    assert.ok(stored, `generation ${generation} was told and is not stored`);
+    assert.ok(stored, `generation ${generation} was sent to a member before it was stored`);
   }
 
   #heartbeat(member: Member): void {
     const { memberId, generation, instanceId } = member;
-    const error = this.#driver.group.heartbeat({ memberId, generation, instanceId }, this.#driver.now);
+    const error = this.#harness.group.heartbeat({ memberId, generation, instanceId }, this.#harness.now);
     if (error === null) return;
-    if (error === "unknown_member" || error === "member_fenced" || error === "illegal_generation") this.#forget(member);
+    if (error === "unknown_member" || error === "member_fenced" || error === "illegal_generation") {
+      this.#resetMemberId(member);
+    }
     member.state = "out";
   }
 
@@ -183,11 +185,11 @@ export class RandomMembers {
     const { memberId, generation } = member;
     this.#tryCommit(memberId, generation, (error) => {
       if (error !== null && member.generation === generation) member.state = "out";
-      if (error === "unknown_member" || error === "illegal_generation") this.#forget(member);
+      if (error === "unknown_member" || error === "illegal_generation") this.#resetMemberId(member);
     });
   }
 
-  /** Someone who was fenced long ago, or never was a member, commits; `#tryCommit` knows whether that may be taken. */
+  /** Commits with a stale generation or an unknown member id. `#tryCommit` decides whether that may succeed. */
   #zombie(member: Member): void {
     const memberId = this.#random.below(2) === 0 ? `${member.name}-0` : member.memberId;
     this.#tryCommit(memberId, Math.max(0, member.generation - 1), (error) => {
@@ -195,109 +197,109 @@ export class RandomMembers {
     });
   }
 
-  /** I30: a commit is taken only with an id and a generation that count, and is there once it is acknowledged. */
-  #tryCommit(memberId: string, generation: number, heard: (error: string | null) => void): void {
-    const { group } = this.#driver;
-    const { state, generation: current, members } = group.describe(this.#driver.now);
+  /** I30: a commit is accepted only with a current member id and generation, and is visible once it is acknowledged. */
+  #tryCommit(memberId: string, generation: number, onResult: (error: string | null) => void): void {
+    const { group } = this.#harness;
+    const { state, generation: current, members } = group.describe(this.#harness.now);
     const isMember = members.some((each) => each.memberId === memberId) && generation === current;
     const mayCommit = (isMember && state !== "CompletingRebalance") || (generation < 0 && state === "Empty");
     const commit = { partition: this.#random.below(PARTITIONS.length), offset: ++this.#offset };
-    const ticket = this.#driver.commit(
+    const requestId = this.#harness.commit(
       { memberId, generation },
       { topic: "t", partition: commit.partition },
       commit.offset,
     );
-    if (mayCommit) this.#taken.push(commit);
+    if (mayCommit) this.#inFlightCommits.push(commit);
     let isSettled = false;
-    this.#asked.set(ticket, (answer) => {
+    this.#callbacks.set(requestId, (result) => {
       isSettled = true;
-      this.#taken = this.#taken.filter((each) => each !== commit);
-      if (answer.error === null) {
-        assert.ok(mayCommit, `a commit of ${memberId} in generation ${generation} was taken`);
+      this.#inFlightCommits = this.#inFlightCommits.filter((each) => each !== commit);
+      if (result.error === null) {
+        assert.ok(mayCommit, `a commit of ${memberId} in generation ${generation} was accepted`);
         this.#acknowledged.set(commit.partition, commit.offset);
         this.seen.commits += 1;
       }
-      heard(answer.error);
+      onResult(result.error);
     });
-    this.#take();
+    this.#drainEffects();
     assert.equal(isSettled, !mayCommit, `a commit of ${memberId} in generation ${generation} in ${state}`);
   }
 
   #leave(member: Member): void {
     if (member.memberId === "") return;
-    this.#driver.group.leave([{ memberId: member.memberId, instanceId: member.instanceId }], this.#driver.now);
-    this.#forget(member);
+    this.#harness.group.leave([{ memberId: member.memberId, instanceId: member.instanceId }], this.#harness.now);
+    this.#resetMemberId(member);
     member.state = "out";
   }
 
-  /** The process is started again and has forgotten its id. */
+  /** Simulates a client restart, which loses the member id. */
   #replace(member: Member): void {
-    this.#forget(member);
+    this.#resetMemberId(member);
     member.state = "out";
   }
 
-  #forget(member: Member): void {
+  #resetMemberId(member: Member): void {
     member.memberId = "";
     member.generation = -1;
   }
 
   #settleOne(failure: "coordinator_unavailable" | null): void {
-    if (this.#driver.pending.size === 0) return;
-    if (failure !== null) this.seen.refused += 1;
-    this.#driver.settle(failure);
+    if (this.#harness.pending.size === 0) return;
+    if (failure !== null) this.seen.failedAppends += 1;
+    this.#harness.completeAppend(failure);
   }
 
-  /** A crash: of what was appended and not acknowledged, the first few may be there all the same. */
+  /** Simulates a coordinator crash. A prefix of the unacknowledged appends may survive. */
   #restart(): void {
-    const survivors = [...this.#driver.pending.values()].slice(0, this.#random.below(this.#driver.pending.size + 1));
-    for (const records of survivors) this.#driver.records.push(...records);
+    const survivors = [...this.#harness.pending.values()].slice(0, this.#random.below(this.#harness.pending.size + 1));
+    for (const records of survivors) this.#harness.records.push(...records);
     for (const record of survivors.flat()) {
       if (record.type === "offset" && record.value !== null) {
         this.#acknowledged.set(record.partition, record.value.offset);
       }
     }
-    this.#taken = [];
-    this.#asked.clear();
-    this.#driver.restart();
+    this.#inFlightCommits = [];
+    this.#callbacks.clear();
+    this.#harness.restart();
     for (const member of this.#members) {
       if (member.state === "joining" || member.state === "syncing") member.state = "out";
     }
     this.seen.restarts += 1;
   }
 
-  #take(): void {
-    while (this.#driver.take().length > 0);
+  #drainEffects(): void {
+    while (this.#harness.drainEffects().length > 0);
   }
 
   #check(): void {
-    const { group } = this.#driver;
+    const { group } = this.#harness;
     if (group.state === "Stable") this.seen.stable += 1;
     for (const { partition } of PARTITIONS) {
       const expected = this.#acknowledged.get(partition) ?? null;
       assert.equal(
         group.offsets.get("t", partition)?.offset ?? null,
         expected,
-        `the position of partition ${partition}`,
+        `the committed offset of partition ${partition}`,
       );
     }
   }
 
-  /** I31: when nothing goes wrong any more, every partition has an owner within a bounded time. */
-  #settleDown(): void {
+  /** I31: once the faults stop, every partition gets an owner within a bounded time. */
+  #stabilize(): void {
     for (const member of this.#members) if (member.state === "silent") member.state = "out";
     for (let elapsedMs = 0; elapsedMs < SETTLE_MS; elapsedMs += STEP_MS) {
       for (const member of this.#members) {
         if (member.state === "owner") this.#heartbeat(member);
         else this.#act(member);
-        this.#take();
-        while (this.#driver.pending.size > 0) {
-          this.#driver.settle(null);
-          this.#take();
+        this.#drainEffects();
+        while (this.#harness.pending.size > 0) {
+          this.#harness.completeAppend(null);
+          this.#drainEffects();
         }
       }
-      this.#driver.advance(STEP_MS, () => this.#take());
+      this.#harness.advance(STEP_MS, () => this.#drainEffects());
     }
-    const description = this.#driver.group.describe(this.#driver.now);
+    const description = this.#harness.group.describe(this.#harness.now);
     assert.equal(description.state, "Stable");
     const owned = description.members.flatMap(({ partitions }) => partitions.map(({ partition }) => partition));
     assert.deepEqual(owned.sort(), PARTITIONS.map(({ partition }) => partition));

@@ -1,4 +1,6 @@
-/** Requests with an idempotency key through the broker: sent again, interrupted, at once, over restarts and crashes. */
+/**
+ * Verifies that requests with an idempotency key are stored once despite retries, concurrency, restarts and crashes.
+ */
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../../src/base/errors.ts";
@@ -14,7 +16,7 @@ import { IN_DIRECTORIES, openBroker, produce, values } from "../../broker/broker
 
 const ALL: ProduceOptions = { acks: "all" };
 
-/** Records by value; `p:text` goes to partition p. */
+/** Builds records from values. A value of the form `p:text` goes to partition p. */
 function recordsOf(...texts: string[]): ProducerRecord[] {
   return texts.map((text) => {
     const partition = /^(\d):/.exec(text)?.[1];
@@ -23,8 +25,8 @@ function recordsOf(...texts: string[]): ProducerRecord[] {
   });
 }
 
-/** `partition:first+count` of each piece. */
-function piecesOf({ outcomes }: IdempotentResult): string[] {
+/** Formats each outcome as `partition:first+count`. */
+function rangesOf({ outcomes }: IdempotentResult): string[] {
   return outcomes.map((outcome) =>
     outcome.ok ? `${outcome.ack.partition}:${outcome.ack.first}+${outcome.ack.count}` : `${outcome.partition}:failed`
   );
@@ -36,20 +38,20 @@ async function allValues(broker: Broker, partitions: number): Promise<string[]> 
   return found;
 }
 
-test("a request sent again is answered as the first time and stored once", async () => {
+test("produceIdempotent returns the original result for a retry and stores the records once", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "before");
   const first = await broker.produceIdempotent("orders", "k1", recordsOf("a", "b"), ALL);
   await produce(broker, "orders", "after");
   const second = await broker.produceIdempotent("orders", "k1", recordsOf("a", "b"), ALL);
-  deepEqual([first.replayed, piecesOf(first)], [false, ["0:1+2"]]);
-  deepEqual([second.replayed, piecesOf(second)], [true, ["0:1+2"]]);
+  deepEqual([first.replayed, rangesOf(first)], [false, ["0:1+2"]]);
+  deepEqual([second.replayed, rangesOf(second)], [true, ["0:1+2"]]);
   deepEqual(second.outcomes.map(({ indexes }) => indexes), [[0, 1]]);
   deepEqual(await values(broker, "orders"), ["before", "a", "b", "after"]);
 });
 
-test("the key of another request is refused, and a key of another topic is another key", async () => {
+test("produceIdempotent rejects a key reused for a different request, and scopes keys by topic", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
@@ -64,13 +66,13 @@ test("the key of another request is refused, and a key of another topic is anoth
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
 });
 
-test("keys that are kept and answers that come from them are counted, also after a restart", async () => {
+test("produceIdempotent counts stored keys and replays, and restores the key count after a restart", async () => {
   await using opened = await openBroker();
   const counted = ({ counters }: Broker) => [counters.idempotencyKeys, counters.idempotencyReplays];
   const { broker } = opened;
   for (const key of ["k1", "k2", "k1"]) await broker.produceIdempotent("orders", key, recordsOf("a"), ALL);
   deepEqual(counted(broker), [2, 1]);
-  // A request that is refused leaves no key.
+  // A rejected request does not store its key.
   await rejects(broker.produceIdempotent("orders", "k3", recordsOf("9:a"), ALL));
   deepEqual(counted(broker), [2, 1]);
   await broker.close();
@@ -78,7 +80,7 @@ test("keys that are kept and answers that come from them are counted, also after
   deepEqual(counted(again.broker), [2, 0]);
 });
 
-test("a key that is done makes room, also over a restart, and only when its request was answered", async () => {
+test("produceIdempotent durably releases doneKeys, but only those of completed requests", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
@@ -94,7 +96,7 @@ test("a key that is done makes room, also over a restart, and only when its requ
   equal((await again.broker.produceIdempotent("orders", "k1", recordsOf("new"), ALL)).replayed, false);
 });
 
-test("of two requests at once one is told that the other is in work", async () => {
+test("produceIdempotent rejects concurrent duplicates with request_in_flight", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const sent = [1, 2, 3].map(() => broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL));
@@ -105,19 +107,19 @@ test("of two requests at once one is told that the other is in work", async () =
   deepEqual(await values(broker, "orders"), ["a"]);
 });
 
-test("a request over several partitions keeps which record went where, also when partitions are added", async () => {
+test("produceIdempotent replays the original partitioning after partitions are added", async () => {
   await using opened = await openBroker({ partitions: 3 });
   const { broker } = opened;
   const records = recordsOf("2:a", "0:b", "2:c", "1:d", "1:e");
   const first = await broker.produceIdempotent("orders", "k1", records, ALL);
   await broker.alterTopic("orders", { partitions: 7 });
   const second = await broker.produceIdempotent("orders", "k1", records, ALL);
-  deepEqual(piecesOf(first), ["0:0+1", "1:0+2", "2:0+2"]);
+  deepEqual(rangesOf(first), ["0:0+1", "1:0+2", "2:0+2"]);
   deepEqual(second.outcomes, first.outcomes);
   deepEqual(first.outcomes.map(({ indexes }) => indexes), [[1], [3, 4], [0, 2]]);
 });
 
-test("an invalid request leaves no key, no topic and no internal topic", async () => {
+test("produceIdempotent creates no key, topic or internal topic for an invalid request", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const tooLarge = recordsOf("x".repeat(LIMITS.batchBytesDefaultMax));
@@ -134,7 +136,7 @@ test("an invalid request leaves no key, no topic and no internal topic", async (
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, false);
 });
 
-test("If-Match and a key: the first answer counts, and a mismatch leaves the key free", async () => {
+test("produceIdempotent with If-Match replays the first result, and releases the key on an offset mismatch", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "a");
@@ -145,11 +147,11 @@ test("If-Match and a key: the first answer counts, and a mismatch leaves the key
   deepEqual(await values(broker, "orders"), ["a", "0:b"]);
 });
 
-test("the internal topic is the broker's own", async () => {
+test("__idempotency_keys cannot be written or modified by clients", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
-  const refusals = [
+  const rejections = [
     broker.produceRecords(IDEMPOTENCY_TOPIC, recordsOf("a"), ALL),
     broker.produceIdempotent(IDEMPOTENCY_TOPIC, "k", recordsOf("a"), ALL),
     broker.deleteTopic(IDEMPOTENCY_TOPIC),
@@ -157,11 +159,11 @@ test("the internal topic is the broker's own", async () => {
     broker.createTopic(IDEMPOTENCY_TOPIC),
     broker.deleteRecordsBefore(IDEMPOTENCY_TOPIC, 0, 1),
   ];
-  for (const refusal of refusals) await rejects(refusal, { code: "invalid_topic" });
+  for (const rejection of rejections) await rejects(rejection, { code: "invalid_topic" });
   deepEqual(broker.topicNames(), ["orders"]);
 });
 
-test("keys are known after a restart, for a day, and then free again", async () => {
+test("idempotency keys survive restarts and expire after one day", async () => {
   const disk = new FaultyDisk();
   const clock = new ManualClock();
   for (let start = 0; start < 3; start++) {
@@ -175,7 +177,7 @@ test("keys are known after a restart, for a day, and then free again", async () 
   deepEqual(await values(opened.broker, "orders"), ["a", "a"]);
 });
 
-test("a partition that fails leaves the others' records stored; the same request stores the rest", async () => {
+test("produceIdempotent stores only the missing records when retried after one partition failed", async () => {
   await using opened = await openBroker({ ...IN_DIRECTORIES, partitions: 2 });
   const { broker, disk } = opened;
   await broker.createTopic("orders");
@@ -187,17 +189,17 @@ test("a partition that fails leaves the others' records stored; the same request
   };
   const records = recordsOf("0:a", "1:b", "0:c");
   const first = await broker.produceIdempotent("orders", "k1", records, ALL);
-  deepEqual(piecesOf(first), ["0:0+2", "1:failed"]);
+  deepEqual(rangesOf(first), ["0:0+2", "1:failed"]);
   await rejects(broker.produceIdempotent("orders", "k1", recordsOf("0:a"), ALL), { code: "idempotency_mismatch" });
   disk.before = before;
   const second = await broker.produceIdempotent("orders", "k1", records, ALL);
-  deepEqual([second.replayed, piecesOf(second)], [false, ["0:0+2", "1:0+1"]]);
+  deepEqual([second.replayed, rangesOf(second)], [false, ["0:0+2", "1:0+1"]]);
   const third = await broker.produceIdempotent("orders", "k1", records, ALL);
-  deepEqual([third.replayed, piecesOf(third)], [true, ["0:0+2", "1:0+1"]]);
+  deepEqual([third.replayed, rangesOf(third)], [true, ["0:0+2", "1:0+1"]]);
   deepEqual(await allValues(broker, 2), ["0:a", "0:c", "1:b"]);
 });
 
-test("a request of which nothing is stored leaves its key free", async () => {
+test("produceIdempotent releases the key of a request that stored nothing", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   await broker.createTopic("orders");
@@ -208,18 +210,18 @@ test("a request of which nothing is stored leaves its key free", async () => {
         throw new PlatformError("no_space", operation, path);
       }
     };
-    const refused = await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL).then(
-      piecesOf,
+    const result = await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL).then(
+      rangesOf,
       ({ code }) => code,
     );
-    deepEqual(refused, part === "/orders-0/" ? ["0:failed"] : "storage_error");
+    deepEqual(result, part === "/orders-0/" ? ["0:failed"] : "storage_error");
     disk.before = before;
   }
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
   deepEqual(await values(broker, "orders"), ["b"]);
 });
 
-test("producer ids serve one request after another", async () => {
+test("produceIdempotent reuses a producer id for sequential requests", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   for (let request = 0; request < 10; request++) {
@@ -230,7 +232,7 @@ test("producer ids serve one request after another", async () => {
   equal((await broker.describeProducers("orders", 0)).length, 3);
 });
 
-/** The requests of the crash test: several batches, two partitions, several records. */
+/** The requests of the crash test, covering multiple records, batches and partitions. */
 const REQUESTS: readonly { readonly key: string; readonly records: ProducerRecord[] }[] = [
   { key: "one", records: recordsOf("0:a", "1:b", "0:c") },
   { key: "two", records: recordsOf(...["d", "e", "f", "g"].map((text) => `0:${text.repeat(150)}`)) },
@@ -238,13 +240,13 @@ const REQUESTS: readonly { readonly key: string; readonly records: ProducerRecor
 ];
 const SENT = REQUESTS.flatMap(({ records }) => records.map(({ record }) => new TextDecoder().decode(record.value!)));
 
-/** Sends what was not answered yet; the answers by key. */
-async function sendAll(broker: Broker, answers: Map<string, string[]>): Promise<void> {
+/** Sends every request and records its result by key. A result must match any earlier one. */
+async function sendAll(broker: Broker, results: Map<string, string[]>): Promise<void> {
   for (const { key, records } of REQUESTS) {
-    const answer = piecesOf(await broker.produceIdempotent("orders", key, records, ALL));
-    const before = answers.get(key);
-    if (before !== undefined) deepEqual(answer, before, `the answer of ${key} changed`);
-    answers.set(key, answer);
+    const result = rangesOf(await broker.produceIdempotent("orders", key, records, ALL));
+    const before = results.get(key);
+    if (before !== undefined) deepEqual(result, before, `the result of ${key} changed`);
+    results.set(key, result);
   }
 }
 
@@ -253,55 +255,55 @@ const isFirst = (text: string): boolean => text.startsWith("0:");
 const CRASH_MODES = ["kill", "lost", "some"] as const;
 const CONFIG = { config: { "max.message.bytes": "400", "segment.bytes": "600" }, partitions: 2 };
 
-test("after a crash at any step, and one more, each record is stored once and answers stay what they were", async () => {
+test("produceIdempotent stores each record once and returns stable results after two crashes at any step", async () => {
   const random = new SeededRandom(5);
   let effects = 0;
-  for (let crashAfter = 0, isOver = false; !isOver; crashAfter += bySize(14, 2)) {
+  for (let crashAfter = 0, isDone = false; !isDone; crashAfter += bySize(14, 2)) {
     let disk = new FaultyDisk();
-    const answers = new Map<string, string[]>();
+    const results = new Map<string, string[]>();
     {
       await using opened = await openBroker({}, disk);
       await opened.broker.createTopic("orders", CONFIG);
     }
-    // The second crash comes somewhere in what the first one left to be done.
+    // The second crash occurs at a random point in the work left by the first.
     for (const limit of [crashAfter, random.below(60)]) {
-      const image = await crashWhile(disk, answers, limit, random);
-      if (limit === crashAfter) isOver = image === null;
+      const image = await crashWhile(disk, results, limit, random);
+      if (limit === crashAfter) isDone = image === null;
       if (image !== null) disk = image;
     }
     await using opened = await openBroker({}, disk);
-    await sendAll(opened.broker, answers);
-    await sendAll(opened.broker, answers);
-    // Each request has its answer before the next one is sent: the order is kept too.
+    await sendAll(opened.broker, results);
+    await sendAll(opened.broker, results);
+    // Each request completes before the next one is sent, so the order is preserved too.
     deepEqual(await allValues(opened.broker, 2), [...SENT.filter(isFirst), ...SENT.filter((text) => !isFirst(text))]);
     effects = crashAfter;
   }
   ok(effects > 60, `only ${effects} effects`);
 });
 
-/** Sends until so many effects are done; what a crash then leaves of the disk, or null when everything was done before. */
+/** Crashes after `limit` disk operations. Returns the disk image, or null if all requests finished before that. */
 async function crashWhile(
   disk: FaultyDisk,
-  answers: Map<string, string[]>,
+  results: Map<string, string[]>,
   limit: number,
   random: SeededRandom,
 ): Promise<FaultyDisk | null> {
   let count = 0;
   let image: FaultyDisk | null = null;
-  const told = new Map(answers);
+  const received = new Map(results);
   disk.after = () => {
     if (count++ !== limit) return;
     image = disk.crash(random.pick(CRASH_MODES), random);
-    // What is told from now on nobody hears.
-    told.clear();
-    for (const [key, answer] of answers) told.set(key, answer);
+    // Results returned after the crash point never reach the client.
+    received.clear();
+    for (const [key, result] of results) received.set(key, result);
   };
   const opened = await openBroker({}, disk);
-  await sendAll(opened.broker, answers);
+  await sendAll(opened.broker, results);
   await opened.broker.close();
   if (image !== null) {
-    answers.clear();
-    for (const [key, answer] of told) answers.set(key, answer);
+    results.clear();
+    for (const [key, result] of received) results.set(key, result);
   }
   return image;
 }

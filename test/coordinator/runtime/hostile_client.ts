@@ -144,9 +144,16 @@ export class HostileClient {
     const join = async (memberId: string, instanceId: string | null): Promise<JoinResult> => {
       inFlight += 1;
       const result = await groups.join(group, {
-        ...{ memberId, instanceId, protocolType, protocols, clientId: this.#text("client"), clientHost: "/host" },
-        ...{ sessionTimeoutMs: LONG_MS, rebalanceTimeoutMs: LONG_MS },
-        ...{ requiresKnownMemberId: random.below(4) > 0, supportsSkippingAssignment: random.below(2) === 0 },
+        memberId,
+        instanceId,
+        protocolType,
+        protocols,
+        clientId: this.#text("client"),
+        clientHost: "/host",
+        sessionTimeoutMs: LONG_MS,
+        rebalanceTimeoutMs: LONG_MS,
+        requiresKnownMemberId: random.below(4) > 0,
+        supportsSkippingAssignment: random.below(2) === 0,
       });
       inFlight -= 1;
       if (result.memberId !== "") ids.push(result.memberId);
@@ -167,8 +174,11 @@ export class HostileClient {
     const ready = await groups.describe(group);
     if (ready === null || typeof ready === "string" || ready.state !== "CompletingRebalance") return;
     const { error } = await groups.sync(group, {
-      ...{ memberId: ready.leader!, instanceId: null, generation: ready.generation },
-      ...{ protocolType: null, protocolName: null },
+      memberId: ready.leader!,
+      instanceId: null,
+      generation: ready.generation,
+      protocolType: null,
+      protocolName: null,
       assignments: new Map(ready.members.map(({ memberId }) => [this.#text(memberId), random.bytes(random.below(9))])),
     });
     // A join that is still being retried after a failover could change the group later.
@@ -181,7 +191,7 @@ export class HostileClient {
     const random = this.#random;
     const group = this.#group(`leases${random.below(2)}`);
     this.#groups.add(group);
-    const taken = await leases.take(group, {
+    const acquired = await leases.take(group, {
       topics: this.#list(2, () => TOPIC),
       mode: random.pick(["share", "share", "ordered"]),
       leaseMs: random.pick([LONG_MS, LIMITS.leaseMsMax]),
@@ -190,7 +200,7 @@ export class HostileClient {
       bytesMax: random.pick([1, 1_000_000]),
       waitMs: 0,
     }).result;
-    for (const { token, records } of taken) {
+    for (const { token, records } of acquired) {
       this.acknowledged.add("lease");
       const claim = parseLeaseToken(token);
       const offset = () => this.#number(random.pick(records).offset);

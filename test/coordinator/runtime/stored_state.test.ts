@@ -17,7 +17,7 @@ import { openBroker, type OpenedBroker, produce, values } from "../../broker/bro
 
 const SETTINGS = { offsetsTopicPartitions: 1, groupInitialRebalanceDelayMs: 0, secretFile: "secret" };
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
-const TAKE = {
+const ACQUIRE = {
   topics: ["orders"],
   mode: "share",
   leaseMs: 1_000,
@@ -245,15 +245,15 @@ test("group coordinator withholds the offsets of a group with an invalid offset 
 
 test("group coordinator grants no leases to a group with an invalid lease until the group is deleted", async () => {
   await using first = await start();
-  const place = { group: "g", topic: "orders", partition: 0, generation: 1 };
-  const { key } = encodeGroupRecord({ type: "lease", ...place, value: null });
+  const source = { group: "g", topic: "orders", partition: 0, generation: 1 };
+  const { key } = encodeGroupRecord({ type: "lease", ...source, value: null });
   await using second = await restart(first, { "__consumer_offsets-0": [{ key, value: bytesOf({}) }] });
   second.clock.advance(LIMITS.offsetsExpiryCheckMs);
-  await rejects(second.broker.groups.leases.take("g", TAKE).result, { code: "coordinator_unavailable" });
-  equal((await second.broker.groups.leases.take("h", TAKE).result).length, 1);
+  await rejects(second.broker.groups.leases.take("g", ACQUIRE).result, { code: "coordinator_unavailable" });
+  equal((await second.broker.groups.leases.take("h", ACQUIRE).result).length, 1);
   equal(await second.broker.groups.delete("g"), null);
   await using third = await restart(second);
-  equal((await third.broker.groups.leases.take("g", TAKE).result).length, 1);
+  equal((await third.broker.groups.leases.take("g", ACQUIRE).result).length, 1);
 });
 
 test("idempotency coordinator rejects only the keys whose records are invalid, and the broker starts", async () => {

@@ -1,6 +1,7 @@
 /**
- * Records that were tried too often. Each group has a dead-letter topic for each topic that it reads. A letter is the
- * record as it was, with headers that say where it was and how often it was tried. A crash may leave a letter twice.
+ * Handles records that have exhausted their delivery attempts. Each group has one dead-letter topic per source topic. A
+ * dead letter is the original record plus headers with its origin and attempt count. A crash can duplicate a dead
+ * letter.
  */
 import { SentinelError } from "../../../base/errors.ts";
 import { partitionName } from "../../../base/ids.ts";
@@ -20,24 +21,24 @@ import { readRange } from "./read_range.ts";
 export interface DeadLettersOptions {
   readonly topics: TopicRegistry;
   readonly compression: Compression;
-  readonly leaders: () => PartitionClient;
-  readonly access: Pick<Quotas, "allowanceOf">;
+  readonly partitionClient: () => PartitionClient;
+  readonly access: Pick<Quotas, "quotaFor">;
 }
 
 const PREFIX = "dead-letter-";
 /** The headers that the broker appends to a dead letter, in this order and without `PREFIX`. */
 const ADDED_HEADERS = ["group", "topic", "partition", "attempts", "offset"] as const;
-/** Room for our headers beside a record that is as large as its topic allows. */
+/** Extra bytes for the added headers, in case a record is already at its topic's size limit. */
 const HEADERS_BYTES = 4 * 1024;
 const ENCODER = new TextEncoder();
 
-/** `orders.dead.billing`; a group whose id does not fit into a topic's name is told apart by a checksum. */
+/** For example `orders.dead.billing`. If that is not a valid topic name, it is sanitized and gets a checksum suffix. */
 export function deadLetterTopic(topic: string, groupId: string): string {
   const name = `${topic}.dead.${groupId}`;
   if (/^[a-zA-Z0-9._-]+$/.test(name) && name.length <= LIMITS.topicNameCharsMax) return name;
   const checksum = crc32c(ENCODER.encode(name)).toString(16).padStart(8, "0");
-  const plain = name.replace(/[^a-zA-Z0-9._-]/g, "_").slice(0, LIMITS.topicNameCharsMax - checksum.length - 1);
-  return `${plain}-${checksum}`;
+  const sanitized = name.replace(/[^a-zA-Z0-9._-]/g, "_").slice(0, LIMITS.topicNameCharsMax - checksum.length - 1);
+  return `${sanitized}-${checksum}`;
 }
 
 /** Whether the dead-letter topic rejected a record, which it will keep doing until its configs are changed. */
@@ -52,7 +53,9 @@ export class DeadLetters {
     this.#options = options;
   }
 
-  /** Why the caller's ACLs or quota keep it from moving the group's dead letters of `topic` now; null if they do not. */
+  /**
+   * Returns an error if the caller's ACLs or quota forbid moving the group's dead letters of `topic` now, or else null.
+   */
   authorize(groupId: string, topic: string, caller: DeadLetterCaller | undefined): SentinelError | null {
     if (caller === undefined) return null;
     const name = deadLetterTopic(topic, groupId);
@@ -60,15 +63,15 @@ export class DeadLetters {
     if ((exists ? caller.writable : caller.creatable).includes(name)) {
       const owner = caller.quotaOwner;
       if (owner === null) return null;
-      return quotaError(this.#options.access.allowanceOf(owner.user, owner.clientId), "producer_byte_rate");
+      return quotaError(this.#options.access.quotaFor(owner.user, owner.clientId), "producer_byte_rate");
     }
     const detail = `Cannot move dead letters of group ${JSON.stringify(groupId.slice(0, 100))}: the worker needs ` +
       `${exists ? "Write" : "Write and Create"} on topic ${name}. The records stay in ${topic} until then`;
     return new SentinelError("forbidden_topic", detail);
   }
 
-  /** Call `authorize` first. */
-  async bury(
+  /** Appends the records to the dead-letter topic, creating it if needed. Call `authorize` first. */
+  async move(
     groupId: string,
     { topic, partition }: TopicPartition,
     attempt: number,
@@ -83,8 +86,8 @@ export class DeadLetters {
       const config = { "max.message.bytes": String(Math.min(bytesMax + HEADERS_BYTES, LIMITS.batchBytesMax)) };
       await topics.getOrCreate(name, { partitions: 1, config });
     }
-    const place = { group: groupId, topic, partition, attempts: attempt };
-    const letters = records.map((record) => letterOf(record, { ...place, offset: record.offset }));
+    const source = { group: groupId, topic, partition, attempts: attempt };
+    const letters = records.map((record) => toDeadLetter(record, { ...source, offset: record.offset }));
     try {
       await this.#append(name, letters, quotaOwner);
     } catch (thrown) {
@@ -102,11 +105,11 @@ export class DeadLetters {
 
   async retry(groupId: string, topic: string, quotaOwner: QuotaOwner | null): Promise<number> {
     const { topics, compression } = this.#options;
-    if (topics.get(topic) === undefined) throw new SentinelError("unknown_topic", `The topic ${topic} does not exist`);
+    if (topics.get(topic) === undefined) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
     const letters = topics.get(deadLetterTopic(topic, groupId));
     if (letters === undefined) return 0;
-    const leaders = this.#options.leaders();
-    const log = (await leaderLogs(leaders, [replicaOf(letters, 0)]))[0]!;
+    const partitionClient = this.#options.partitionClient();
+    const log = (await leaderLogs(partitionClient, [replicaOf(letters, 0)]))[0]!;
     if (log.failure !== null) throw log.failure;
     let count = 0;
     const to = log.visibleHighWatermark;
@@ -116,11 +119,11 @@ export class DeadLetters {
         to,
         recordsMax: LIMITS.leaseRecordsMax,
         bytesMax: LIMITS.deadLetterStepBytes,
-        takesFirst: true,
+        minOneRecord: true,
       });
-      if (records.length > 0) await this.#append(topic, records.map(recordOf), quotaOwner);
+      if (records.length > 0) await this.#append(topic, records.map(toOriginalRecord), quotaOwner);
       count += records.length;
-      from = await leaders.deleteRecordsBefore(letters.entry.name, 0, end);
+      from = await partitionClient.deleteRecordsBefore(letters.entry.name, 0, end);
     }
     return count;
   }
@@ -128,30 +131,30 @@ export class DeadLetters {
   async #append(topic: string, records: readonly ProducerRecord[], quotaOwner: QuotaOwner | null): Promise<void> {
     if (quotaOwner !== null) {
       // Quotas are enforced per node, and this node does the work.
-      const quota = this.#options.access.allowanceOf(quotaOwner.user, quotaOwner.clientId);
+      const quota = this.#options.access.quotaFor(quotaOwner.user, quotaOwner.clientId);
       const rejection = quotaError(quota, "producer_byte_rate");
       if (rejection !== null) throw rejection;
       quota.use("producer_byte_rate", sum(records.map(({ record }) => recordBytes(record, 0, 0))));
     }
-    // As durable as the topic says.
-    const outcomes = await this.#options.leaders().produceRecords(topic, records, { acks: "all" });
+    // The topic's config determines the durability.
+    const outcomes = await this.#options.partitionClient().produceRecords(topic, records, { acks: "all" });
     for (const outcome of outcomes) if (!outcome.ok) throw outcome.error;
   }
 }
 
-function letterOf(
+function toDeadLetter(
   { key, value, headers }: StoredRecord,
-  facts: Readonly<Record<(typeof ADDED_HEADERS)[number], string | number>>,
+  origin: Readonly<Record<(typeof ADDED_HEADERS)[number], string | number>>,
 ): ProducerRecord {
   const added = ADDED_HEADERS.map((name): RecordHeader => ({
     key: PREFIX + name,
-    value: ENCODER.encode(String(facts[name])),
+    value: ENCODER.encode(String(origin[name])),
   }));
   return { record: { key, value, headers: [...headers, ...added] }, partition: 0 };
 }
 
-/** The record as it was. Its partition follows from its key, as at first. */
-function recordOf({ key, value, headers }: StoredRecord): ProducerRecord {
+/** Restores the original record. It is partitioned by key again. */
+function toOriginalRecord({ key, value, headers }: StoredRecord): ProducerRecord {
   // Other `dead-letter-*` headers belong to the application, which may also write to the dead-letter topic itself.
   const ownCount = headers.length - ADDED_HEADERS.length;
   const hasAdded = ADDED_HEADERS.every((name, at) => headers[ownCount + at]?.key === PREFIX + name);

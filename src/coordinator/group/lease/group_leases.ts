@@ -1,9 +1,10 @@
 /**
- * All leases of one group, as a part of its machine: what workers take and acknowledge, and the records that tell the log.
+ * The leases of one group, as part of its state machine. Handles grants and acknowledgements and builds their log
+ * records.
  *
- * A worker hears of a lease, and of an acknowledgement, when the log has it. One append is under way at a time, and all
- * that changes meanwhile goes into the next: many workers share one sync. The next append repeats the changes of a
- * failed one. The position that Kafka's tools see rises in the same batch.
+ * A grant or an acknowledgement is confirmed to the worker only after it is committed. One append is in flight at a
+ * time, and changes made meanwhile are batched into the next, so many workers share one fsync. The changes of a failed
+ * append are retried with the next one. The committed offset that Kafka's tools see advances in the same batch.
  */
 import type { ErrorCode } from "../../../base/errors.ts";
 import type { PartitionId } from "../../../base/ids.ts";
@@ -21,51 +22,51 @@ import {
 import { type Lease, LeasedPartition, type LeaseTotals, type Offer, type OfferRead } from "./leased_partition.ts";
 import type { LeaseChange, LeaseDescription, LeaseMode, LeaseRecord, LeaseTerms } from "./types.ts";
 
-/** An offer that was read. */
+/** An offer whose records have been read from the partition. */
 export interface ReadOffer extends TopicPartition {
   readonly topicId: string;
   readonly offer: Offer;
   readonly read: OfferRead;
-  /** Of the new lease. */
+  /** The secret for the new lease. */
   readonly secret: string;
 }
 
-/** A lease as it is given out; null where nothing was left to give. */
+/** A granted lease, or null if the offer had no records left. */
 export type Granted = Pick<Lease, "generation" | "offsets" | "attempt"> & { readonly expiresMs: number } | null;
 
-/** What became of a change: until when the lease is extended, or why not. */
+/** The result of a lease change: an error, or the new expiry time of an extended lease. */
 export type ChangeOutcome = { readonly error: ErrorCode | null; readonly expiresMs?: number };
 
-/** The end of leases, with the append that it is a part of. */
+/** The tombstones that delete leases, and a callback for the result of the append that includes them. */
 export interface LeasesReset {
   readonly records: readonly LeaseRecord[];
   settle(isStored: boolean): void;
 }
 
-type Settled = (failure: ErrorCode | null, now: Now) => void;
+type WriteCallback = (failure: ErrorCode | null, now: Now) => void;
 
-/** What is told to the log and then to those who wait for it. */
-interface Round {
-  readonly left: LeasedPartition[];
-  readonly waiting: readonly Settled[];
+/** One group commit: the partitions still to write, and the callbacks to run afterwards. */
+interface WriteRound {
+  readonly remaining: LeasedPartition[];
+  readonly waiting: readonly WriteCallback[];
 }
 
 export class GroupLeases {
   readonly #groupId: string;
-  readonly #outbox: GroupEffects;
+  readonly #effects: GroupEffects;
   readonly #offsets: GroupOffsets;
   readonly #totals: LeaseTotals;
   readonly #partitions = new Map<string, Map<PartitionId, LeasedPartition>>();
-  /** The incarnation of each topic, as the last worker found it. */
+  /** The id of each topic at the time of its latest grant. */
   readonly #topicIds = new Map<string, string>();
   readonly #changed = new Set<LeasedPartition>();
-  #waiting: Settled[] = [];
-  #round: Round | null = null;
+  #waiting: WriteCallback[] = [];
+  #round: WriteRound | null = null;
   #resets = 0;
 
-  constructor(groupId: string, outbox: GroupEffects, offsets: GroupOffsets, totals: LeaseTotals) {
+  constructor(groupId: string, effects: GroupEffects, offsets: GroupOffsets, totals: LeaseTotals) {
     this.#groupId = groupId;
-    this.#outbox = outbox;
+    this.#effects = effects;
     this.#offsets = offsets;
     this.#totals = totals;
   }
@@ -74,12 +75,12 @@ export class GroupLeases {
     return this.#partitions.size === 0;
   }
 
-  /** Positions are being set by somebody else: until the log has them, no lease is given out. */
+  /** Whether an offset commit or deletion is resetting leases. No lease is granted until that write completes. */
   get isSuspended(): boolean {
     return this.#resets > 0;
   }
 
-  /** Whether workers have leases, of one topic or of any: then no other protocol may use the group. */
+  /** Whether workers hold leases, on `topic` or on any topic. While they do, members cannot use the group. */
   isHeld(now: Now, topic?: string): boolean {
     return this.#round !== null || this.heldPartitions(now).some((each) => topic === undefined || each.topic === topic);
   }
@@ -89,7 +90,7 @@ export class GroupLeases {
       .map(({ topic, partition }) => ({ topic, partition }));
   }
 
-  /** What can be taken of a partition now, or `conflict` while workers have leases of the other mode there. */
+  /** Returns what can be acquired from a partition now, or `conflict` if it has active leases in the other mode. */
   offers(topic: string, partition: PartitionId, mode: LeaseMode, now: Now): Offer[] | "conflict" {
     const leased = this.#partitions.get(topic)?.get(partition);
     if (leased === undefined) return [this.#firstOffer(topic, partition)];
@@ -97,7 +98,7 @@ export class GroupLeases {
     return leased.offers(mode, now);
   }
 
-  /** When a lease of these topics ends or is free again, by the monotonic clock; Infinity: not by itself. */
+  /** The next time that a lease on these topics expires or becomes available, on the monotonic clock, or Infinity. */
   nextChangeMs(topics: readonly string[], now: Now): number {
     let next = Infinity;
     for (const topic of topics) {
@@ -106,12 +107,12 @@ export class GroupLeases {
     return next;
   }
 
-  /** Gives out what was read. The ticket is answered when the log has it; if that fails, nothing was given out. */
-  grant(offers: readonly ReadOffer[], terms: LeaseTerms, ticket: RequestId, now: Now): Granted[] {
+  /** Grants leases on the offers. Responds once they are committed, and rolls them back if the append fails. */
+  grant(offers: readonly ReadOffer[], terms: LeaseTerms, requestId: RequestId, now: Now): Granted[] {
     const leases: { readonly leased: LeasedPartition; readonly lease: Lease }[] = [];
     const granted = offers.map(({ topic, partition, topicId, offer, read, secret }): Granted => {
       this.#topicIds.set(topic, topicId);
-      const leased = this.#getOrMake(topic, partition);
+      const leased = this.#getOrCreate(topic, partition);
       const lease = leased.grant(offer, read, { ...terms, secret }, now);
       this.#changed.add(leased);
       if (lease === null) return null;
@@ -123,78 +124,80 @@ export class GroupLeases {
       if (failure !== null) {
         for (const { leased, lease } of leases) {
           leased.rollBack(lease, later);
-          this.#noteChange(leased);
+          this.#trackChange(leased);
         }
       }
-      this.#outbox.reply(ticket, done(failure));
+      this.#effects.reply(requestId, done(failure));
     });
     this.#write(now);
     return granted;
   }
 
-  /** Each change's outcome, which holds when the ticket is answered without an error. */
-  change(changes: readonly LeaseChange[], ticket: RequestId, now: Now): ChangeOutcome[] {
+  /** Returns one result per change. The results are valid only if the request then completes without an error. */
+  change(changes: readonly LeaseChange[], requestId: RequestId, now: Now): ChangeOutcome[] {
     const outcomes = changes.map((change) => this.#apply(change, now));
-    this.#waiting.push((failure) => this.#outbox.reply(ticket, done(failure)));
+    this.#waiting.push((failure) => this.#effects.reply(requestId, done(failure)));
     this.#write(now);
     return outcomes;
   }
 
-  /** Records of a spent lease up to `end` are in the dead-letter topic, or are gone. */
-  bury(place: TopicPartition, generation: number, end: number, ticket: RequestId, now: Now): void {
-    const leased = this.#partitions.get(place.topic)?.get(place.partition);
+  /** Removes the offsets below `end` from an exhausted lease, because they were dead-lettered or no longer exist. */
+  markDeadLettered(source: TopicPartition, generation: number, end: number, requestId: RequestId, now: Now): void {
+    const leased = this.#partitions.get(source.topic)?.get(source.partition);
     if (leased !== undefined) {
-      leased.bury(generation, end);
+      leased.markDeadLettered(generation, end);
       this.#changed.add(leased);
     }
-    this.#waiting.push((failure) => this.#outbox.reply(ticket, done(failure)));
+    this.#waiting.push((failure) => this.#effects.reply(requestId, done(failure)));
     this.#write(now);
   }
 
-  /** A spent lease could not be moved away now. */
+  /** Delays the next attempt to dead-letter an exhausted lease. */
   postpone({ topic, partition }: TopicPartition, generation: number, untilMs: number): void {
     this.#partitions.get(topic)?.get(partition)?.postpone(generation, untilMs);
   }
 
-  /** Sorted by partition; no more than `describedLeasesMax`. */
+  /** Returns at most `describedLeasesMax` leases, sorted by partition. */
   describe(now: Now): LeaseDescription[] {
     const described: LeaseDescription[] = [];
     for (const leased of this.#all()) {
       described.push(...leased.describe(now));
       if (described.length >= LIMITS.describedLeasesMax) break;
     }
-    return described.slice(0, LIMITS.describedLeasesMax).sort((left, right) => {
-      if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
-      return left.partition - right.partition || left.first - right.first;
+    return described.slice(0, LIMITS.describedLeasesMax).sort((remaining, right) => {
+      if (remaining.topic !== right.topic) return remaining.topic < right.topic ? -1 : 1;
+      return remaining.partition - right.partition || remaining.first - right.first;
     });
   }
 
-  // -- The end of leases ----------------------------------------------------------------------------------------------
+  // -- Resetting leases -----------------------------------------------------------------------------------------------
 
   /**
-   * Somebody else sets or deletes positions: what was leased there means nothing afterwards. The records go into the same
-   * batch; `settle` is called with what became of it.
+   * Invalidates the leases of partitions whose offsets are being committed or deleted externally. The caller appends
+   * the returned records in the same batch, and passes the result to `settle`.
    */
-  reset(places: Iterable<TopicPartition>): LeasesReset {
-    const ended = [...places].flatMap(({ topic, partition }) => this.#partitions.get(topic)?.get(partition) ?? []);
-    if (ended.length === 0) return { records: [], settle: () => {} };
+  reset(partitions: Iterable<TopicPartition>): LeasesReset {
+    const affected = [...partitions].flatMap(({ topic, partition }) =>
+      this.#partitions.get(topic)?.get(partition) ?? []
+    );
+    if (affected.length === 0) return { records: [], settle: () => {} };
     this.#resets += 1;
     return {
-      records: ended.flatMap((leased) => leased.tombstones(this.#groupId)),
+      records: affected.flatMap((leased) => leased.tombstones(this.#groupId)),
       settle: (isStored) => {
         this.#resets -= 1;
-        if (isStored) { for (const leased of ended) this.#drop(leased); }
+        if (isStored) { for (const leased of affected) this.#drop(leased); }
       },
     };
   }
 
-  /** Every partition with leases, or with what is left of them. */
+  /** Every partition that has lease state, active or not. */
   partitions(): TopicPartition[] {
     return [...this.#all()].map(({ topic, partition }) => ({ topic, partition }));
   }
 
   restore(record: LeaseRecord, now: Now): void {
-    const leased = this.#getOrMake(record.topic, record.partition);
+    const leased = this.#getOrCreate(record.topic, record.partition);
     if (record.type === "lease") leased.restoreLease(record.generation, record.value, now);
     else if (record.value === null) this.#drop(leased);
     else leased.restore(record.value);
@@ -204,7 +207,7 @@ export class GroupLeases {
     for (const leased of this.#all()) leased.assertInvariants();
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   *#all(): IterableIterator<LeasedPartition> {
     for (const partitions of this.#partitions.values()) yield* partitions.values();
@@ -219,7 +222,7 @@ export class GroupLeases {
     return Math.max(0, this.#offsets.get(topic, partition)?.offset ?? 0);
   }
 
-  #getOrMake(topic: string, partition: PartitionId): LeasedPartition {
+  #getOrCreate(topic: string, partition: PartitionId): LeasedPartition {
     let partitions = this.#partitions.get(topic);
     if (partitions === undefined) this.#partitions.set(topic, partitions = new Map());
     let leased = partitions.get(partition);
@@ -252,62 +255,62 @@ export class GroupLeases {
       leased.extend(lease, change.ms, now);
       return { error: null, expiresMs: now.wallMs + change.ms };
     }
-    const named = change.offsets === undefined ? null : new Set(change.offsets);
+    const listed = change.offsets === undefined ? null : new Set(change.offsets);
     if (change.kind === "nack") {
-      leased.giveBack(lease, (offset) => named?.has(offset) ?? true, change, now);
+      leased.release(lease, (offset) => listed?.has(offset) ?? true, change, now);
       return { error: null };
     }
-    const upTo = change.upTo ?? (named === null ? Infinity : -1);
-    leased.acknowledge(lease, (offset) => offset <= upTo || named?.has(offset) === true);
+    const upTo = change.upTo ?? (listed === null ? Infinity : -1);
+    leased.acknowledge(lease, (offset) => offset <= upTo || listed?.has(offset) === true);
     return { error: null };
   }
 
-  #noteChange(leased: LeasedPartition): void {
+  #trackChange(leased: LeasedPartition): void {
     const isCurrent = this.#partitions.get(leased.topic)?.get(leased.partition) === leased;
     if (isCurrent && leased.hasChanges) this.#changed.add(leased);
   }
 
   #write(now: Now): void {
     if (this.#round !== null || this.#waiting.length === 0) return;
-    this.#round = { left: [...this.#changed].filter(({ hasChanges }) => hasChanges), waiting: this.#waiting };
+    this.#round = { remaining: [...this.#changed].filter(({ hasChanges }) => hasChanges), waiting: this.#waiting };
     this.#changed.clear();
     this.#waiting = [];
     this.#writeNext(this.#round, now);
   }
 
-  /** Partition by partition, as many as fit into one batch. */
-  #writeNext(round: Round, now: Now): void {
-    const taken: { readonly leased: LeasedPartition; readonly changed: ReadonlySet<number> }[] = [];
-    const positions: OffsetToCommit[] = [];
+  /** Appends the changes of as many partitions as fit in one batch, then continues with the rest. */
+  #writeNext(round: WriteRound, now: Now): void {
+    const included: { readonly leased: LeasedPartition; readonly changed: ReadonlySet<number> }[] = [];
+    const commits: OffsetToCommit[] = [];
     const records: GroupRecord[] = [];
-    while (round.left.length > 0 && records.length < LIMITS.leaseWriteRecordsMax) {
-      const leased = round.left.pop()!;
-      const changes = leased.takeChanges(this.#groupId, now);
-      taken.push({ leased, changed: changes.changed });
-      positions.push(this.#positionOf(leased, now));
+    while (round.remaining.length > 0 && records.length < LIMITS.leaseWriteRecordsMax) {
+      const leased = round.remaining.pop()!;
+      const changes = leased.drainChanges(this.#groupId, now);
+      included.push({ leased, changed: changes.changed });
+      commits.push(this.#offsetToCommit(leased, now));
       records.push(...changes.records);
     }
     if (records.length === 0) return this.#endRound(round, null, now);
-    for (const { topic, partition, committed } of positions) {
+    for (const { topic, partition, committed } of commits) {
       records.push({ type: "offset", group: this.#groupId, topic, partition, value: committed });
     }
-    this.#offsets.begin(positions);
-    this.#outbox.append(records, (failure, later) => {
-      this.#offsets.settle(positions, failure === null);
+    this.#offsets.beginCommit(commits);
+    this.#effects.append(records, (failure, later) => {
+      this.#offsets.completeCommit(commits, failure === null);
       if (failure === null) return this.#writeNext(round, later);
-      for (const { leased, changed } of taken) leased.keepChanges(changed);
-      for (const leased of [...round.left, ...taken.map((each) => each.leased)]) this.#noteChange(leased);
+      for (const { leased, changed } of included) leased.requeueChanges(changed);
+      for (const leased of [...round.remaining, ...included.map((each) => each.leased)]) this.#trackChange(leased);
       this.#endRound(round, failure, later);
     });
   }
 
-  #endRound({ waiting }: Round, failure: ErrorCode | null, now: Now): void {
+  #endRound({ waiting }: WriteRound, failure: ErrorCode | null, now: Now): void {
     this.#round = null;
-    for (const settled of waiting) settled(failure, now);
+    for (const callback of waiting) callback(failure, now);
     this.#write(now);
   }
 
-  #positionOf(leased: LeasedPartition, now: Now): OffsetToCommit {
+  #offsetToCommit(leased: LeasedPartition, now: Now): OffsetToCommit {
     const { topic, partition, floor } = leased;
     const committed = {
       offset: floor,

@@ -1,48 +1,50 @@
 /**
- * Leases as records of `__consumer_offsets`, beside Kafka's. The key is an int16 that Kafka gives to no record type (its
- * tools pass over such records), and a JSON list: group, topic, partition, and the generation of a single lease. The
- * value is a JSON object; the offsets in it are runs of first and count.
+ * Encodes leases as records of `__consumer_offsets`. The key is an int16 record type that Kafka does not use (its tools
+ * skip such records), followed by a JSON array: group, topic, partition and, for a single lease, its generation. The
+ * value is a JSON object, with offsets run-length encoded as `[first, count]` pairs.
  */
 import type { Offset } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { decodeUtf8 } from "../../../bytes/utf8.ts";
 import type { LeaseRecord, StoredLease, StoredLeasedPartition } from "./types.ts";
 
-/** The type of our keys: "S" and 0. Kafka counts its own from 0 on. */
+/** The record type of lease keys: ASCII "S" and a zero byte. Kafka numbers its types upwards from 0. */
 export const LEASE_KEY = 0x5300;
 
 const ENCODER = new TextEncoder();
 
-/** Key without its type, and value. */
+/** The returned key excludes the record type. */
 export function encodeLeaseRecord(
   record: LeaseRecord,
 ): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
   const { group, topic, partition, value } = record;
-  const place = record.type === "lease" ? [group, topic, partition, record.generation] : [group, topic, partition];
-  const key = ENCODER.encode(JSON.stringify(place));
+  const keyParts = record.type === "lease" ? [group, topic, partition, record.generation] : [group, topic, partition];
+  const key = ENCODER.encode(JSON.stringify(keyParts));
   if (value === null) return { key, value: null };
-  const stored = record.type === "lease" ? { ...value, offsets: runsOf(record.value!.offsets) } : value;
+  const stored = record.type === "lease" ? { ...value, offsets: encodeRuns(record.value!.offsets) } : value;
   return { key, value: ENCODER.encode(JSON.stringify(stored)) };
 }
 
 export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array | null): LeaseRecord | { readonly fault: string } {
-  const place = parse(key);
-  if (!Array.isArray(place)) return { fault: "The key of a lease is no list" };
-  const [group, topic, partition, generation] = place as unknown[];
+  const keyParts = parse(key);
+  if (!Array.isArray(keyParts)) return { fault: "The lease key is not a JSON array" };
+  const [group, topic, partition, generation] = keyParts as unknown[];
   if (typeof group !== "string" || typeof topic !== "string" || !isCount(partition)) {
-    return { fault: "The key of a lease names no partition of a group" };
+    return { fault: "The lease key has an invalid group, topic or partition" };
   }
   const content = value === null ? null : parse(value);
-  if (value !== null && (typeof content !== "object" || content === null)) return { fault: "A lease is no object" };
+  if (value !== null && (typeof content !== "object" || content === null)) {
+    return { fault: "The lease value is not a JSON object" };
+  }
   const fields = content as Record<string, unknown> | null;
-  if (place.length === 3) {
+  if (keyParts.length === 3) {
     const stored = fields === null ? null : leasedPartitionOf(fields);
-    if (stored === undefined) return { fault: "The state of a leased partition has a wrong field" };
+    if (stored === undefined) return { fault: "The state of a leased partition has an invalid field" };
     return { type: "leased partition", group, topic, partition, value: stored };
   }
-  if (!isCount(generation)) return { fault: "The key of a lease has no generation" };
+  if (!isCount(generation)) return { fault: "The lease key has an invalid generation" };
   const stored = fields === null ? null : leaseOf(fields);
-  if (stored === undefined) return { fault: `Lease ${generation} has a wrong field` };
+  if (stored === undefined) return { fault: `Lease ${generation} has an invalid field` };
   return { type: "lease", group, topic, partition, generation, value: stored };
 }
 
@@ -55,15 +57,15 @@ function leasedPartitionOf(fields: Record<string, unknown>): StoredLeasedPartiti
 
 function leaseOf(fields: Record<string, unknown>): StoredLease | undefined {
   const { attempt, attemptsMax, secret, isLive, untilMs, lengthMs } = fields;
-  const offsets = offsetsOf(fields["offsets"]);
+  const offsets = decodeRuns(fields["offsets"]);
   if (offsets === null || !isCount(attempt) || !isCount(untilMs) || !isCount(lengthMs)) return undefined;
   if (attemptsMax !== null && !isCount(attemptsMax)) return undefined;
   if (typeof secret !== "string" || typeof isLive !== "boolean") return undefined;
   return { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs };
 }
 
-/** `[7, 8, 9, 12]` as `[[7, 3], [12, 1]]`. */
-function runsOf(offsets: readonly Offset[]): [Offset, number][] {
+/** Encodes `[7, 8, 9, 12]` as `[[7, 3], [12, 1]]`. */
+function encodeRuns(offsets: readonly Offset[]): [Offset, number][] {
   const runs: [Offset, number][] = [];
   for (const offset of offsets) {
     const last = runs.at(-1);
@@ -73,8 +75,8 @@ function runsOf(offsets: readonly Offset[]): [Offset, number][] {
   return runs;
 }
 
-/** Null unless they are ascending runs of at most as many records as one lease may have. */
-function offsetsOf(runs: unknown): Offset[] | null {
+/** Returns null unless the runs are ascending and contain 1 to `leaseRecordsMax` offsets. */
+function decodeRuns(runs: unknown): Offset[] | null {
   if (!Array.isArray(runs)) return null;
   const offsets: Offset[] = [];
   for (const run of runs as unknown[]) {

@@ -1,6 +1,7 @@
 /**
- * Leases as protocols see them: reads records of the topics, has the group's machine give them out, and waits when there
- * are none. One call of a group reads at a time, so that no two read the same records; they wait for the log together.
+ * Implements `LeasesApi`: reads records from the topics, leases them through the group's state machine, and long-polls
+ * if there are none. Reads are serialized per group so that two requests never read the same records, but their log
+ * writes can overlap.
  */
 import { asSentinelError, SentinelError } from "../../../base/errors.ts";
 import type { Offset } from "../../../base/ids.ts";
@@ -21,7 +22,7 @@ import { DeadLetters, type DeadLettersOptions, isRejectedRecord } from "./dead_l
 import type { ChangeOutcome, Granted, ReadOffer } from "./group_leases.ts";
 import type { Offer } from "./leased_partition.ts";
 import { formatLeaseToken, type LeaseChange } from "./types.ts";
-import type { AcquiredLease, LeasesApi, PendingLeases, QuotaOwner, TakeRequest } from "./leases_api.ts";
+import type { AcquiredLease, AcquireRequest, LeasesApi, PendingLeases, QuotaOwner } from "./leases_api.ts";
 import { readRange } from "./read_range.ts";
 
 export interface LeaseServiceOptions extends DeadLettersOptions {
@@ -31,7 +32,7 @@ export interface LeaseServiceOptions extends DeadLettersOptions {
   readonly compression: Compression;
   readonly coordinator: GroupCoordinator;
   readonly counters: BrokerCounters;
-  /** Resolves when the group's records are read. */
+  /** Resolves when the group's coordinator is no longer loading. */
   readonly whenLoaded: (groupId: string) => Promise<void>;
   readonly onError: (error: SentinelError) => void;
 }
@@ -42,23 +43,23 @@ interface Target extends TopicPartition {
   readonly log: ReadableLog;
 }
 
-interface Found extends ReadOffer {
+interface FetchedOffer extends ReadOffer {
   readonly records: readonly StoredRecord[];
 }
 
-/** What is left of a call's bounds. */
-interface Room {
+/** The remaining record and byte limits of a request. */
+interface ReadBudget {
   recordsLeft: number;
   bytesLeft: number;
-  /** A record on its last attempt is in the answer already. */
+  /** The response already includes a record on its last attempt. */
   hasLastAttempt: boolean;
 }
 
-/** A call that may have to wait. */
-class Wait {
+/** The long poll of one request. */
+class LongPoll {
   #wake: (() => void) | null = null;
   #isWoken = false;
-  isEnded = false;
+  isCancelled = false;
 
   readonly wake = (): void => {
     this.#isWoken = true;
@@ -66,12 +67,12 @@ class Wait {
   };
 
   end(): void {
-    this.isEnded = true;
+    this.isCancelled = true;
     this.wake();
   }
 
-  /** Until something has happened since the last time. */
-  async woken(clock: Clock, msMax: number): Promise<void> {
+  /** Waits up to `msMax` for `wake`. Returns immediately if `wake` was called since the previous wait. */
+  async waitForWake(clock: Clock, msMax: number): Promise<void> {
     if (!this.#isWoken) {
       const cancel = clock.after(msMax, this.wake);
       await new Promise<void>((resolve) => this.#wake = resolve);
@@ -85,13 +86,13 @@ class Wait {
 export class LeaseService implements LeasesApi {
   readonly #options: LeaseServiceOptions;
   readonly #deadLetters: DeadLetters;
-  /** The last call of each group that reads or will. */
-  readonly #turns = new Map<string, Promise<void>>();
-  readonly #waits = new Map<string, Set<Wait>>();
+  /** The tail of each group's queue of serialized reads. */
+  readonly #queueTails = new Map<string, Promise<void>>();
+  readonly #waits = new Map<string, Set<LongPoll>>();
   /** When a denied dead-letter move was last logged, by topic and group, oldest first. */
   readonly #loggedDenials = new Map<string, number>();
-  /** The partition that the next call begins with, so that none is always last. */
-  #first = 0;
+  /** Rotates the partition that a request reads first, so that no partition is starved. */
+  #nextFirstPartition = 0;
   #isStopping = false;
 
   constructor(options: LeaseServiceOptions) {
@@ -99,18 +100,18 @@ export class LeaseService implements LeasesApi {
     this.#deadLetters = new DeadLetters(options);
   }
 
-  take(groupId: string, request: TakeRequest): PendingLeases {
-    const wait = new Wait();
+  take(groupId: string, request: AcquireRequest): PendingLeases {
+    const wait = new LongPoll();
     return { result: this.#acquire(groupId, request, wait), cancel: () => wait.end() };
   }
 
   async change(groupId: string, changes: readonly LeaseChange[]): Promise<readonly ChangeOutcome[]> {
     const machine = await this.#ready(groupId);
-    // A group that is gone has no leases.
+    // An unknown group has no leases.
     if (machine.get(groupId) === undefined) return changes.map(() => ({ error: "lease_fenced" }));
     let outcomes: readonly ChangeOutcome[] = [];
-    await this.#ask(machine, groupId, (group, ticket) => {
-      outcomes = group.leases.change(changes, ticket, machine.now);
+    await this.#submit(machine, groupId, (group, requestId) => {
+      outcomes = group.leases.change(changes, requestId, machine.now);
     });
     this.#wake(groupId);
     return outcomes;
@@ -118,18 +119,18 @@ export class LeaseService implements LeasesApi {
 
   async retryDeadLetters(groupId: string, topic: string, quotaOwner: QuotaOwner | null = null): Promise<number> {
     await this.#ready(groupId);
-    return await this.#inTurn(groupId, () => this.#deadLetters.retry(groupId, topic, quotaOwner));
+    return await this.#serialized(groupId, () => this.#deadLetters.retry(groupId, topic, quotaOwner));
   }
 
-  /** Ends all waits; later calls do not wait. */
+  /** Completes all long polls. Later requests return without waiting. */
   stop(): void {
     this.#isStopping = true;
     for (const waits of this.#waits.values()) for (const wait of waits) wait.end();
   }
 
-  // -- Waiting --------------------------------------------------------------------------------------------------------
+  // -- Long polling ---------------------------------------------------------------------------------------------------
 
-  async #acquire(groupId: string, request: TakeRequest, wait: Wait): Promise<readonly AcquiredLease[]> {
+  async #acquire(groupId: string, request: AcquireRequest, wait: LongPoll): Promise<readonly AcquiredLease[]> {
     const { clock } = this.#options;
     const machine = await this.#ready(groupId);
     const deadlineMs = clock.monotonicMs() + request.waitMs;
@@ -137,39 +138,41 @@ export class LeaseService implements LeasesApi {
     let unwatch: (() => void) | null = null;
     try {
       while (true) {
-        const taken = await this.#takeNow(machine, groupId, request);
+        const acquired = await this.#tryAcquire(machine, groupId, request);
         const now = machine.now;
-        if (taken.length > 0 || wait.isEnded || this.#isStopping || now.monotonicMs >= deadlineMs) return taken;
+        if (acquired.length > 0 || wait.isCancelled || this.#isStopping || now.monotonicMs >= deadlineMs) {
+          return acquired;
+        }
         if (unwatch !== null) {
           const next = machine.get(groupId)?.leases.nextChangeMs(request.topics, now) ?? Infinity;
-          await wait.woken(clock, Math.max(1, Math.min(deadlineMs, next) - now.monotonicMs));
-          if (wait.isEnded) return [];
+          await wait.waitForWake(clock, Math.max(1, Math.min(deadlineMs, next) - now.monotonicMs));
+          if (wait.isCancelled) return [];
           continue;
         }
-        // Looks once more before it sleeps: something may have come before it listened.
+        // Check once more before sleeping, because records may have arrived before the listeners were registered.
         replicas = this.#replicas(request.topics);
         for (const replica of replicas) replica.onAdvance.add(wait.wake);
-        const leaders = this.#options.leaders();
-        const logs = await leaderLogs(leaders, replicas);
-        unwatch = watchLeaderLogs(leaders, logs, deadlineMs - now.monotonicMs, wait.wake);
-        machine.onEnd.add(wait.wake);
+        const partitionClient = this.#options.partitionClient();
+        const logs = await leaderLogs(partitionClient, replicas);
+        unwatch = watchLeaderLogs(partitionClient, logs, deadlineMs - now.monotonicMs, wait.wake);
+        machine.unloadListeners.add(wait.wake);
         this.#listen(groupId, wait);
       }
     } finally {
       unwatch?.();
       for (const replica of replicas) replica.onAdvance.delete(wait.wake);
-      machine.onEnd.delete(wait.wake);
+      machine.unloadListeners.delete(wait.wake);
       this.#unlisten(groupId, wait);
     }
   }
 
-  #listen(groupId: string, wait: Wait): void {
+  #listen(groupId: string, wait: LongPoll): void {
     const waits = this.#waits.get(groupId);
     if (waits === undefined) this.#waits.set(groupId, new Set([wait]));
     else waits.add(wait);
   }
 
-  #unlisten(groupId: string, wait: Wait): void {
+  #unlisten(groupId: string, wait: LongPoll): void {
     const waits = this.#waits.get(groupId);
     if (waits?.delete(wait) === true && waits.size === 0) this.#waits.delete(groupId);
   }
@@ -178,52 +181,60 @@ export class LeaseService implements LeasesApi {
     for (const wait of this.#waits.get(groupId) ?? []) wait.wake();
   }
 
-  // -- Taking ---------------------------------------------------------------------------------------------------------
+  // -- Acquiring ------------------------------------------------------------------------------------------------------
 
-  async #takeNow(machine: GroupStateMachine, groupId: string, request: TakeRequest): Promise<readonly AcquiredLease[]> {
-    const { found, granted, stored } = await this.#inTurn(groupId, async () => {
+  async #tryAcquire(
+    machine: GroupStateMachine,
+    groupId: string,
+    request: AcquireRequest,
+  ): Promise<readonly AcquiredLease[]> {
+    const { found, granted, stored } = await this.#serialized(groupId, async () => {
       const read = await this.#readOffers(machine, groupId, request);
-      if (machine.isEnded) throw groupError("not_coordinator", groupId);
+      if (machine.isUnloaded) throw groupError("not_coordinator", groupId);
       let leases: readonly Granted[] = [];
-      const asked = read.length === 0 ? Promise.resolve() : this.#ask(machine, groupId, (group, ticket) => {
-        leases = group.leases.grant(read, request, ticket, machine.now);
+      const committed = read.length === 0 ? Promise.resolve() : this.#submit(machine, groupId, (group, requestId) => {
+        leases = group.leases.grant(read, request, requestId, machine.now);
       });
-      // In an object: the next call need not wait for the log.
-      return { found: read, granted: leases, stored: asked };
+      // Wrap the promise in an object, so that the next queued request does not wait for this log write.
+      return { found: read, granted: leases, stored: committed };
     });
     await stored;
-    const taken = found.flatMap(({ topic, partition, secret, records }, at): AcquiredLease[] => {
+    const acquired = found.flatMap(({ topic, partition, secret, records }, at): AcquiredLease[] => {
       const lease = granted[at] ?? null;
       if (lease === null) return [];
       const token = formatLeaseToken({ topic, partition, secret, generation: lease.generation });
       return [{ token, topic, partition, attempt: lease.attempt, expiresMs: lease.expiresMs, records }];
     });
     const { counters } = this.#options;
-    for (const { records } of taken) counters.recordsConsumed += records.length;
-    // Only gaps were found: more may stand behind them.
-    return taken.length === 0 && found.length > 0 ? await this.#takeNow(machine, groupId, request) : taken;
+    for (const { records } of acquired) counters.recordsConsumed += records.length;
+    // Only offset gaps were found, and records may follow them.
+    return acquired.length === 0 && found.length > 0 ? await this.#tryAcquire(machine, groupId, request) : acquired;
   }
 
-  async #readOffers(machine: GroupStateMachine, groupId: string, request: TakeRequest): Promise<readonly Found[]> {
-    assertFree(machine, groupId);
+  async #readOffers(
+    machine: GroupStateMachine,
+    groupId: string,
+    request: AcquireRequest,
+  ): Promise<readonly FetchedOffer[]> {
+    assertLeasable(machine, groupId);
     const targets = await this.#targets(request.topics);
-    this.#assertRoom(machine, groupId, targets);
-    const bytesMax = request.memory?.handleFrame(request.bytesMax) ?? request.bytesMax;
-    const room: Room = { recordsLeft: request.recordsMax, bytesLeft: bytesMax, hasLastAttempt: false };
-    const found: Found[] = [];
+    this.#assertCapacity(machine, groupId, targets);
+    const bytesMax = request.memory?.reserve(request.bytesMax) ?? request.bytesMax;
+    const budget: ReadBudget = { recordsLeft: request.recordsMax, bytesLeft: bytesMax, hasLastAttempt: false };
+    const found: FetchedOffer[] = [];
     const failures: SentinelError[] = [];
-    const first = this.#first++;
+    const first = this.#nextFirstPartition++;
     try {
-      for (let at = 0; at < targets.length && room.recordsLeft > 0 && room.bytesLeft > 0; at++) {
+      for (let at = 0; at < targets.length && budget.recordsLeft > 0 && budget.bytesLeft > 0; at++) {
         const target = targets[(first + at) % targets.length]!;
         try {
-          await this.#buryDead(machine, groupId, target, request);
+          await this.#moveDeadLetters(machine, groupId, target, request);
           const offers = machine.get(groupId)?.leases
             .offers(target.topic, target.partition, request.mode, machine.now);
           if (offers === "conflict") throw modeConflict(groupId, target, request);
           const all = offers ?? [{ kind: "new", from: 0, recordsMax: LIMITS.leasedPartitionRecordsMax }];
           for (const offer of all) {
-            const read = await this.#readOffer(target, offer, room, found.length === 0);
+            const read = await this.#readOffer(target, offer, budget, found.length === 0);
             if (read !== null) found.push(read);
           }
         } catch (thrown) {
@@ -233,49 +244,54 @@ export class LeaseService implements LeasesApi {
         }
       }
     } finally {
-      request.memory?.giveBack(bytesMax);
+      request.memory?.release(bytesMax);
     }
-    // One damaged partition must not block the others.
+    // One corrupt partition must not block the others.
     if (found.length === 0 && failures.length > 0 && failures.length === targets.length) throw failures[0]!;
     return found;
   }
 
-  async #readOffer(target: Target, offer: Offer, room: Room, takesFirst: boolean): Promise<Found | null> {
-    if (room.recordsLeft === 0 || room.bytesLeft <= 0 || offer.kind === "dead") return null;
+  async #readOffer(
+    target: Target,
+    offer: Offer,
+    budget: ReadBudget,
+    minOneRecord: boolean,
+  ): Promise<FetchedOffer | null> {
+    if (budget.recordsLeft === 0 || budget.bytesLeft <= 0 || offer.kind === "dead") return null;
     if (offer.kind === "again" && offer.isLastAttempt) {
-      if (room.hasLastAttempt) return null;
-      room.hasLastAttempt = true;
+      if (budget.hasLastAttempt) return null;
+      budget.hasLastAttempt = true;
     }
     const { log, topic, partition, topicId } = target;
     if (log.failure !== null) throw log.failure;
-    const place = { topic, partition, topicId, offer, secret: this.#secret() };
+    const base = { topic, partition, topicId, offer, secret: this.#secret() };
     const wanted = offer.kind === "new" ? null : new Set(offer.offsets);
     const from = offer.kind === "new" ? offer.from : offer.offsets[0]!;
     const to = offer.kind === "new" ? log.visibleHighWatermark : offer.offsets.at(-1)! + 1;
     if (isBehind(target, Math.max(from, to))) return null;
-    // A log that lost its end: new records get these offsets again.
-    if (offer.kind === "new" && from > to) return { ...place, read: { offsets: [], end: to }, records: [] };
+    // The log was truncated, so new records will reuse these offsets.
+    if (offer.kind === "new" && from > to) return { ...base, read: { offsets: [], end: to }, records: [] };
     if (from >= to) return null;
     const { records, end } = await readRange(log, this.#options.compression, {
       from,
       to,
       isWanted: (offset) => wanted === null || wanted.has(offset),
-      recordsMax: Math.min(room.recordsLeft, offer.kind === "new" ? offer.recordsMax : Infinity),
-      bytesMax: room.bytesLeft,
-      takesFirst,
+      recordsMax: Math.min(budget.recordsLeft, offer.kind === "new" ? offer.recordsMax : Infinity),
+      bytesMax: budget.bytesLeft,
+      minOneRecord,
     });
     if (records.length === 0 && end === from) return null;
-    room.recordsLeft -= records.length;
-    for (const { key, value } of records) room.bytesLeft -= (key?.length ?? 0) + (value?.length ?? 0);
-    return { ...place, read: { offsets: records.map(({ offset }) => offset), end }, records };
+    budget.recordsLeft -= records.length;
+    for (const { key, value } of records) budget.bytesLeft -= (key?.length ?? 0) + (value?.length ?? 0);
+    return { ...base, read: { offsets: records.map(({ offset }) => offset), end }, records };
   }
 
-  /** Moves what was tried too often to the dead-letter topic. A failed move is tried again later. */
-  async #buryDead(
+  /** Moves records that exhausted their attempts to the dead-letter topic. A failed move is retried later. */
+  async #moveDeadLetters(
     machine: GroupStateMachine,
     groupId: string,
     target: Target,
-    { mode, caller }: TakeRequest,
+    { mode, caller }: AcquireRequest,
   ): Promise<void> {
     const { compression, onError } = this.#options;
     const { topic, partition, log } = target;
@@ -284,7 +300,7 @@ export class LeaseService implements LeasesApi {
       const offers = machine.get(groupId)?.leases.offers(topic, partition, mode, machine.now) ?? [];
       const dead = offers === "conflict" ? undefined : offers.find((offer) => offer.kind === "dead");
       if (dead?.kind !== "dead" || isBehind(target, dead.offsets.at(-1)! + 1)) return;
-      // A denial concerns only this caller, so the leases are not postponed: another worker may move them at once.
+      // A denial concerns only this caller, so the leases are not postponed: another worker may move them immediately.
       const denial = this.#deadLetters.authorize(groupId, topic, caller);
       if (denial !== null) return this.#logDenial(groupId, topic, denial);
       const { generation, offsets, attempt } = dead;
@@ -296,17 +312,17 @@ export class LeaseService implements LeasesApi {
           isWanted: (offset) => wanted.has(offset),
           recordsMax: Infinity,
           bytesMax: LIMITS.deadLetterStepBytes,
-          takesFirst: true,
+          minOneRecord: true,
         });
-        await this.#deadLetters.bury(groupId, target, attempt, records, caller?.quotaOwner ?? null);
-        await this.#ask(
+        await this.#deadLetters.move(groupId, target, attempt, records, caller?.quotaOwner ?? null);
+        await this.#submit(
           machine,
           groupId,
-          (group, ticket) => group.leases.bury(target, generation, end, ticket, machine.now),
+          (group, requestId) => group.leases.markDeadLettered(target, generation, end, requestId, machine.now),
         );
       } catch (thrown) {
         // The next coordinator moves them again.
-        if (machine.isEnded) return;
+        if (machine.isUnloaded) return;
         const error = asSentinelError(thrown);
         onError(error);
         const untilMs = machine.now.monotonicMs + LIMITS.deadLetterRetryMs;
@@ -334,9 +350,12 @@ export class LeaseService implements LeasesApi {
     this.#options.onError(denial);
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  /** What coordinates the group, when its records are read. A call keeps it to its end: the next one has a different state. */
+  /**
+   * Returns the group's state machine once it is loaded. A request must use the same instance throughout, because a
+   * successor has different state.
+   */
   async #ready(groupId: string): Promise<GroupStateMachine> {
     await this.#options.whenLoaded(groupId);
     const machine = this.#options.coordinator.of(groupId);
@@ -344,32 +363,32 @@ export class LeaseService implements LeasesApi {
     return machine;
   }
 
-  /** Runs `ask` on the group. Resolves when the log has what it changed. */
-  async #ask(
+  /** Runs `operation` on the group. Resolves when its changes are committed. */
+  async #submit(
     machine: GroupStateMachine,
     groupId: string,
-    ask: (group: ClassicGroup, ticket: number) => void,
+    operation: (group: ClassicGroup, requestId: number) => void,
   ): Promise<void> {
-    const { error } = await machine.change(groupId, true, (group, ticket) => {
-      const fault = group.leaseFault();
-      if (fault === null) ask(group, ticket);
-      else group.refuse(ticket, fault);
+    const { error } = await machine.change(groupId, true, (group, requestId) => {
+      const rejection = group.validateLeaseRequest();
+      if (rejection === null) operation(group, requestId);
+      else group.reject(requestId, rejection);
     });
     if (error === null) return;
-    assertFree(machine, groupId);
+    assertLeasable(machine, groupId);
     throw groupError(error, groupId);
   }
 
   #replicas(names: readonly string[]): readonly Replica[] {
     return [...new Set(names)].flatMap((name) => {
       const topic = this.#options.topics.get(name);
-      if (topic === undefined) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
+      if (topic === undefined) throw new SentinelError("unknown_topic", `Topic ${name} does not exist`);
       return topic.replicas;
     });
   }
 
   async #targets(names: readonly string[]): Promise<Target[]> {
-    const logs = await leaderLogs(this.#options.leaders(), this.#replicas(names));
+    const logs = await leaderLogs(this.#options.partitionClient(), this.#replicas(names));
     return logs.flatMap((log): Target[] => {
       const { topic, partition } = log;
       const entry = this.#options.topics.get(topic)?.entry;
@@ -379,16 +398,16 @@ export class LeaseService implements LeasesApi {
     });
   }
 
-  #assertRoom(machine: GroupStateMachine, groupId: string, targets: readonly Target[]): void {
+  #assertCapacity(machine: GroupStateMachine, groupId: string, targets: readonly Target[]): void {
     const { totals } = this.#options.coordinator;
     if (totals.leasedRecords >= LIMITS.leasedRecordsMax) {
-      const detail = `${totals.leasedRecords} records are given out and not acknowledged, and the limit is`;
+      const detail = `Too many unacknowledged leased records: ${totals.leasedRecords}, and the limit is`;
       throw new SentinelError("overloaded", `${detail} ${LIMITS.leasedRecordsMax}`);
     }
     const offsets = machine.get(groupId)?.offsets;
     const added = targets.filter(({ topic, partition }) => offsets?.get(topic, partition) == null).length;
-    if (added > 0 && totals.positions + added > LIMITS.committedOffsetsMax) {
-      const detail = `${totals.positions} offsets of groups are kept, and the limit is`;
+    if (added > 0 && totals.committedOffsets + added > LIMITS.committedOffsetsMax) {
+      const detail = `Too many committed offsets on this node: ${totals.committedOffsets}, and the limit is`;
       throw new SentinelError("overloaded", `${detail} ${LIMITS.committedOffsetsMax}`);
     }
   }
@@ -399,40 +418,43 @@ export class LeaseService implements LeasesApi {
     return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   }
 
-  /** After all of the group's calls that came before. */
-  async #inTurn<Result>(groupId: string, work: () => Promise<Result>): Promise<Result> {
-    const before = this.#turns.get(groupId) ?? Promise.resolve();
-    const mine = before.then(work);
-    const settled = mine.then(() => {}, () => {});
-    this.#turns.set(groupId, settled);
+  /** Runs `work` after all earlier serialized calls for the group have finished. */
+  async #serialized<Result>(groupId: string, work: () => Promise<Result>): Promise<Result> {
+    const before = this.#queueTails.get(groupId) ?? Promise.resolve();
+    const result = before.then(work);
+    const settled = result.then(() => {}, () => {});
+    this.#queueTails.set(groupId, settled);
     try {
-      return await mine;
+      return await result;
     } finally {
-      if (this.#turns.get(groupId) === settled) this.#turns.delete(groupId);
+      if (this.#queueTails.get(groupId) === settled) this.#queueTails.delete(groupId);
     }
   }
 }
 
-/** Fails while the group has members, with who they are, and while its positions are being set. */
-function assertFree(machine: GroupStateMachine, groupId: string): void {
+/** Throws if the group cannot serve leases, for example because it has members or its offsets are being reset. */
+function assertLeasable(machine: GroupStateMachine, groupId: string): void {
   const group = machine.get(groupId);
-  const fault = group?.leaseFault() ?? null;
-  if (group === undefined || fault === null) return;
-  if (fault !== "inconsistent_group_protocol") throw groupError(fault, groupId);
+  const rejection = group?.validateLeaseRequest() ?? null;
+  if (group === undefined || rejection === null) return;
+  if (rejection !== "inconsistent_group_protocol") throw groupError(rejection, groupId);
   const { state, members } = group.describe(machine.now);
   const name = JSON.stringify(groupId.slice(0, 100));
-  const holders = `${members.length} member${members.length === 1 ? "" : "s"} of Kafka's protocol (${state})`;
-  throw new SentinelError(fault, `Group ${name} is used by ${holders}: stop them, or take leases as another group`);
+  const holders = `${members.length} Kafka protocol member${members.length === 1 ? "" : "s"} (${state})`;
+  throw new SentinelError(
+    rejection,
+    `Group ${name} is in use by ${holders}: stop them, or use another group for leases`,
+  );
 }
 
-/** Whether the log has yet to learn of records below `end`. One on several nodes does not lose them. */
+/** Whether a replicated log's high watermark has yet to reach `end`. Such a log never loses committed records. */
 function isBehind({ isReplicated, log }: Target, end: Offset): boolean {
   return isReplicated && log.visibleHighWatermark < end;
 }
 
-function modeConflict(groupId: string, { topic, partition }: TopicPartition, { mode }: TakeRequest): SentinelError {
+function modeConflict(groupId: string, { topic, partition }: TopicPartition, { mode }: AcquireRequest): SentinelError {
   const other = mode === "ordered" ? "share" : "ordered";
   const name = JSON.stringify(groupId.slice(0, 100));
-  const detail = `Group ${name} has leases of ${topic}-${partition} in mode ${other}, not ${mode}`;
-  return new SentinelError("inconsistent_group_protocol", `${detail}: wait until they end, or use that mode`);
+  const detail = `Group ${name} has leases on ${topic}-${partition} in mode ${other}, not ${mode}`;
+  return new SentinelError("inconsistent_group_protocol", `${detail}: wait until they are released, or use that mode`);
 }

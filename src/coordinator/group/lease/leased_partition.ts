@@ -1,9 +1,9 @@
 /**
- * A group's leases in one partition, as a pure machine.
+ * A group's leases on one partition, as a pure state machine.
  *
- * Records from `next` on were never given out. A record below it is in exactly one lease, or is acknowledged: so no offset
- * is kept of what is done. A lease that ends without an acknowledgement stays, and its records are given out again as a
- * new lease with a new generation. A worker that still has the old one is refused.
+ * Records at or above `next` have never been delivered. A record below `next` is either in exactly one lease or
+ * acknowledged, so acknowledged offsets need no storage. A lease that expires unacknowledged is kept until its records
+ * are redelivered in a new lease with a new generation. A worker that still uses the old lease is fenced.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
@@ -19,7 +19,7 @@ import type {
   StoredLeasedPartition,
 } from "./types.ts";
 
-/** Times are of the monotonic clock here: a clock that is set neither ends leases nor makes them last. */
+/** Times use the monotonic clock, so that wall-clock changes neither shorten nor extend a lease. */
 export interface Lease {
   readonly generation: number;
   offsets: readonly Offset[];
@@ -31,18 +31,20 @@ export interface Lease {
   lengthMs: number;
 }
 
-/** What a caller may read and then take. */
+/** Records that a caller can read and then acquire. */
 export type Offer =
-  /** New records, from here on. */
+  /** Undelivered records, starting at `from`. */
   | { readonly kind: "new"; readonly from: Offset; readonly recordsMax: number }
-  /** Records that came back. On their last attempt they are given out one by one, so that a bad one takes no other along. */
+  /**
+   * Records to redeliver. On the last attempt they are leased singly, so that only a poison record is dead-lettered.
+   */
   | {
     readonly kind: "again";
     readonly generation: number;
     readonly offsets: readonly Offset[];
     readonly isLastAttempt: boolean;
   }
-  /** Records that were tried too often. */
+  /** Records that have exhausted their attempts. */
   | {
     readonly kind: "dead";
     readonly generation: number;
@@ -50,13 +52,13 @@ export type Offer =
     readonly attempt: number;
   };
 
-/** What was found when an offer was read: these records, and no others below `end`. */
+/** The result of reading an offer: `offsets` lists all of its records that exist below `end`. */
 export interface OfferRead {
   readonly offsets: readonly Offset[];
   readonly end: Offset;
 }
 
-/** What all groups of a coordinator have together. */
+/** Totals over all groups of one coordinator shard. */
 export interface LeaseTotals {
   leasedRecords: number;
 }
@@ -66,7 +68,7 @@ export class LeasedPartition {
   readonly partition: PartitionId;
   readonly #totals: LeaseTotals;
   readonly #leases = new Map<number, Lease>();
-  /** Generations whose record in the log is not as it should be. */
+  /** The generations with changes that are not yet written to the log. 0 stands for the partition's own state. */
   #changed = new Set<number>();
   #mode: LeaseMode = "ordered";
   #generation = 0;
@@ -85,21 +87,21 @@ export class LeasedPartition {
     return this.#mode;
   }
 
-  /** Every record below it is acknowledged: the position that the group commits. */
+  /** The group's committed offset: every record below it is acknowledged. */
   get floor(): Offset {
     let floor = this.#next;
     for (const { offsets } of this.#leases.values()) floor = Math.min(floor, offsets[0]!);
     return floor;
   }
 
-  /** When the last live lease ends, by the monotonic clock; −Infinity without one. */
+  /** When the last active lease expires, on the monotonic clock, or −Infinity if there is none. */
   heldUntilMs(now: Now): number {
     let until = -Infinity;
     for (const lease of this.#leases.values()) if (isHeld(lease, now)) until = Math.max(until, lease.untilMs);
     return until;
   }
 
-  /** When the next lease ends or is free again; Infinity: not by itself. */
+  /** The next time that a lease expires or becomes available, or Infinity. */
   nextChangeMs(now: Now): number {
     let next = Infinity;
     for (const { untilMs } of this.#leases.values()) if (untilMs > now.monotonicMs) next = Math.min(next, untilMs);
@@ -111,15 +113,15 @@ export class LeasedPartition {
     if (mode === "ordered") {
       if (all.some((lease) => isHeld(lease, now))) return [];
       const [first] = all;
-      if (first !== undefined) return isFree(first, now) ? [offerOf(first)] : [];
+      if (first !== undefined) return isAvailable(first, now) ? [offerOf(first)] : [];
       return [{ kind: "new", from: this.#next, recordsMax: LIMITS.leasedPartitionRecordsMax }];
     }
-    const offers = all.filter((lease) => isFree(lease, now)).map(offerOf);
+    const offers = all.filter((lease) => isAvailable(lease, now)).map(offerOf);
     const recordsMax = LIMITS.leasedPartitionRecordsMax - this.#records;
     return recordsMax > 0 ? [...offers, { kind: "new", from: this.#next, recordsMax }] : offers;
   }
 
-  /** Takes what was read of an offer. Null when nothing is left of it: the records are gone, or the leases were reset. */
+  /** Leases the records that were read for an offer. Returns null if they were deleted or the leases were reset. */
   grant(offer: Offer, read: OfferRead, terms: LeaseTerms & { readonly secret: string }, now: Now): Lease | null {
     let attempt = 1;
     if (offer.kind === "new") {
@@ -129,7 +131,7 @@ export class LeasedPartition {
       const old = this.#leases.get(offer.generation);
       if (old === undefined || isHeld(old, now)) return null;
       attempt = old.attempt + 1;
-      this.#keep(old, old.offsets.filter((offset) => offset >= read.end));
+      this.#retain(old, old.offsets.filter((offset) => offset >= read.end));
     }
     this.#mode = terms.mode;
     this.#changed.add(0);
@@ -145,55 +147,56 @@ export class LeasedPartition {
     });
   }
 
-  /** The worker was never told of this lease: it is free, and does not count as an attempt. */
+  /** Releases a lease that never reached its worker, without counting a delivery attempt. */
   rollBack({ generation }: Lease, now: Now): void {
     const lease = this.#leases.get(generation);
     if (lease === undefined) return;
     lease.attempt -= 1;
-    this.#return(lease, now, 0);
+    this.#makeAvailable(lease, now, 0);
   }
 
-  /** The lease of a worker, if it still has it. */
+  /** Returns the claimed lease if the worker still holds it. */
   claimed({ generation, secret }: LeaseClaim, now: Now): Lease | null {
     const lease = this.#leases.get(generation);
     return lease !== undefined && lease.secret === secret && isHeld(lease, now) ? lease : null;
   }
 
-  /** These records are done. */
-  acknowledge(lease: Lease, isDone: (offset: Offset) => boolean): void {
-    this.#keep(lease, lease.offsets.filter((offset) => !isDone(offset)));
+  acknowledge(lease: Lease, isAcknowledged: (offset: Offset) => boolean): void {
+    this.#retain(lease, lease.offsets.filter((offset) => !isAcknowledged(offset)));
     if (this.#leases.has(lease.generation)) return;
-    this.#finished = [...this.#finished, nameOf(lease)].slice(-LIMITS.finishedLeasesMax);
+    this.#finished = [...this.#finished, leaseId(lease)].slice(-LIMITS.finishedLeasesMax);
   }
 
-  /** Whether its worker has acknowledged all of this lease, not long ago. It says so again when it has heard no answer. */
+  /**
+   * Whether this lease was fully acknowledged recently. A worker that missed the response retries the acknowledgement.
+   */
   isFinished(claim: LeaseClaim): boolean {
-    return this.#finished.includes(nameOf(claim));
+    return this.#finished.includes(leaseId(claim));
   }
 
-  /** Records below `end` are in the dead-letter topic, or are gone. */
-  bury(generation: number, end: Offset): void {
+  /** Removes the offsets below `end` from a lease, because they were dead-lettered or no longer exist. */
+  markDeadLettered(generation: number, end: Offset): void {
     const lease = this.#leases.get(generation);
-    if (lease !== undefined) this.#keep(lease, lease.offsets.filter((offset) => offset >= end));
+    if (lease !== undefined) this.#retain(lease, lease.offsets.filter((offset) => offset >= end));
   }
 
-  /** These records are given out again from a time on; the worker keeps the others. */
-  giveBack(
+  /** Releases the selected records for redelivery after `delayMs`. The worker keeps the other records. */
+  release(
     lease: Lease,
-    isBack: (offset: Offset) => boolean,
+    isReleased: (offset: Offset) => boolean,
     { delayMs, isDead }: { readonly delayMs: number; readonly isDead: boolean },
     now: Now,
   ): void {
-    const back = lease.offsets.filter(isBack);
-    if (back.length === 0) return;
+    const released = lease.offsets.filter(isReleased);
+    if (released.length === 0) return;
     const attemptsMax = isDead ? lease.attempt : lease.attemptsMax;
-    if (back.length === lease.offsets.length) {
+    if (released.length === lease.offsets.length) {
       lease.attemptsMax = attemptsMax;
-      return this.#return(lease, now, delayMs);
+      return this.#makeAvailable(lease, now, delayMs);
     }
-    this.#keep(lease, lease.offsets.filter((offset) => !isBack(offset)));
+    this.#retain(lease, lease.offsets.filter((offset) => !isReleased(offset)));
     const untilMs = now.monotonicMs + delayMs;
-    this.#add({ ...lease, offsets: back, attemptsMax, secret: "", isLive: false, untilMs, lengthMs: delayMs });
+    this.#add({ ...lease, offsets: released, attemptsMax, secret: "", isLive: false, untilMs, lengthMs: delayMs });
   }
 
   extend(lease: Lease, ms: number, now: Now): void {
@@ -202,7 +205,7 @@ export class LeasedPartition {
     this.#changed.add(lease.generation);
   }
 
-  /** Free again later; a restart may forget it. */
+  /** Makes the lease unavailable until `untilMs`. The delay need not survive a restart. */
   postpone(generation: number, untilMs: number): void {
     const lease = this.#leases.get(generation);
     if (lease === undefined) return;
@@ -219,45 +222,53 @@ export class LeasedPartition {
       last: lease.offsets.at(-1)!,
       records: lease.offsets.length,
       attempt: lease.attempt,
-      state: isHeld(lease, now) ? "leased" : isSpent(lease) ? "dead" : "returned",
-      untilMs: wallOf(lease.untilMs, now),
+      state: isHeld(lease, now) ? "leased" : isExhausted(lease) ? "dead" : "returned",
+      untilMs: toWallMs(lease.untilMs, now),
     }));
   }
 
-  // -- The log ------------------------------------------------------------------------------------------------------
+  // -- Persistence --------------------------------------------------------------------------------------------------
 
   get hasChanges(): boolean {
     return this.#changed.size > 0;
   }
 
-  /** The records to append, in one batch: without a lease's record, `next` would say that its records are done. */
-  takeChanges(group: string, now: Now): { readonly changed: ReadonlySet<number>; readonly records: LeaseRecord[] } {
+  /**
+   * Returns the records for all pending changes. They must be appended in one batch: `next` without a lease's record
+   * would mark the leased offsets as acknowledged.
+   */
+  drainChanges(group: string, now: Now): { readonly changed: ReadonlySet<number>; readonly records: LeaseRecord[] } {
     const changed = this.#changed;
     this.#changed = new Set();
-    const place = { group, topic: this.topic, partition: this.partition };
+    const key = { group, topic: this.topic, partition: this.partition };
     const state = { mode: this.#mode, generation: this.#generation, next: this.#next, finished: this.#finished };
-    const records: LeaseRecord[] = [{ type: "leased partition", ...place, value: state }];
+    const records: LeaseRecord[] = [{ type: "leased partition", ...key, value: state }];
     for (const generation of changed) {
       if (generation === 0) continue;
       const lease = this.#leases.get(generation);
-      records.push({ type: "lease", ...place, generation, value: lease === undefined ? null : storedOf(lease, now) });
+      records.push({
+        type: "lease",
+        ...key,
+        generation,
+        value: lease === undefined ? null : toStoredLease(lease, now),
+      });
     }
     return { changed, records };
   }
 
-  /** The log was not told. */
-  keepChanges(changed: ReadonlySet<number>): void {
+  /** Marks changes as pending again after a failed append. */
+  requeueChanges(changed: ReadonlySet<number>): void {
     for (const generation of changed) this.#changed.add(generation);
   }
 
-  /** What removes everything from the log. */
+  /** Returns the tombstones that delete this partition's lease state from the log. */
   tombstones(group: string): LeaseRecord[] {
-    const place = { group, topic: this.topic, partition: this.partition };
+    const key = { group, topic: this.topic, partition: this.partition };
     const generations = new Set([...this.#leases.keys(), ...this.#changed]);
     generations.delete(0);
     return [
-      ...[...generations].map((generation): LeaseRecord => ({ type: "lease", ...place, generation, value: null })),
-      { type: "leased partition", ...place, value: null },
+      ...[...generations].map((generation): LeaseRecord => ({ type: "lease", ...key, generation, value: null })),
+      { type: "leased partition", ...key, value: null },
     ];
   }
 
@@ -268,16 +279,16 @@ export class LeasedPartition {
     this.#finished = state.finished;
   }
 
-  /** A live lease has what is left of its time, and never more than it was given: the clock may have been set. */
+  /** Restores a lease with its remaining time, capped at its original duration in case the wall clock was set back. */
   restoreLease(generation: number, stored: StoredLease | null, now: Now): void {
     const known = this.#leases.get(generation);
     if (known !== undefined) this.#remove(known);
     if (stored === null) return;
-    const leftMs = Math.min(Math.max(0, stored.untilMs - now.wallMs), stored.lengthMs);
-    this.#insert({ ...stored, generation, untilMs: now.monotonicMs + leftMs });
+    const remainingMs = Math.min(Math.max(0, stored.untilMs - now.wallMs), stored.lengthMs);
+    this.#insert({ ...stored, generation, untilMs: now.monotonicMs + remainingMs });
   }
 
-  /** Forgets everything, at the end of these leases. */
+  /** Discards all leases and pending changes. */
   clear(): void {
     for (const lease of [...this.#leases.values()]) this.#remove(lease);
     this.#changed.clear();
@@ -286,18 +297,21 @@ export class LeasedPartition {
   assertInvariants(): void {
     const seen = new Set<Offset>();
     for (const { generation, offsets } of this.#leases.values()) {
-      assert(generation <= this.#generation, () => `Lease ${generation} is newer than ${this.#generation}`);
+      assert(
+        generation <= this.#generation,
+        () => `Lease ${generation} is above latest generation ${this.#generation}`,
+      );
       assert(offsets.length > 0, () => `Lease ${generation} has no records`);
       for (const offset of offsets) {
-        assert(offset < this.#next, () => `Offset ${offset} is leased and not below ${this.#next}`);
+        assert(offset < this.#next, () => `Leased offset ${offset} is not below next offset ${this.#next}`);
         assert(!seen.has(offset), () => `Offset ${offset} is in two leases`);
         seen.add(offset);
       }
     }
-    assert(seen.size === this.#records, () => `${seen.size} records are leased, ${this.#records} were counted`);
+    assert(seen.size === this.#records, () => `Found ${seen.size} leased records, expected ${this.#records}`);
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   #add(lease: Omit<Lease, "generation">): Lease {
     this.#generation += 1;
@@ -312,8 +326,8 @@ export class LeasedPartition {
     this.#count(lease.offsets.length);
   }
 
-  /** The lease has only these records from now on; none ends it. */
-  #keep(lease: Lease, offsets: readonly Offset[]): void {
+  /** Shrinks the lease to `offsets`, and removes it if there are none. */
+  #retain(lease: Lease, offsets: readonly Offset[]): void {
     if (offsets.length === lease.offsets.length) return;
     this.#changed.add(lease.generation);
     if (offsets.length === 0) return this.#remove(lease);
@@ -326,7 +340,7 @@ export class LeasedPartition {
     this.#count(-lease.offsets.length);
   }
 
-  #return(lease: Lease, now: Now, delayMs: number): void {
+  #makeAvailable(lease: Lease, now: Now, delayMs: number): void {
     lease.isLive = false;
     lease.secret = "";
     lease.untilMs = now.monotonicMs + delayMs;
@@ -334,40 +348,40 @@ export class LeasedPartition {
     this.#changed.add(lease.generation);
   }
 
-  #count(step: number): void {
-    this.#records += step;
-    this.#totals.leasedRecords += step;
+  #count(delta: number): void {
+    this.#records += delta;
+    this.#totals.leasedRecords += delta;
   }
 }
 
-function nameOf({ generation, secret }: Lease | LeaseClaim): string {
+function leaseId({ generation, secret }: Lease | LeaseClaim): string {
   return `${generation}:${secret}`;
 }
 
-/** A worker has it. */
+/** Whether a worker currently holds the lease. */
 function isHeld({ isLive, untilMs }: Lease, now: Now): boolean {
   return isLive && untilMs > now.monotonicMs;
 }
 
-function isFree({ untilMs }: Lease, now: Now): boolean {
+function isAvailable({ untilMs }: Lease, now: Now): boolean {
   return untilMs <= now.monotonicMs;
 }
 
-function isSpent({ attempt, attemptsMax }: Lease): boolean {
+function isExhausted({ attempt, attemptsMax }: Lease): boolean {
   return attemptsMax !== null && attempt >= attemptsMax;
 }
 
 function offerOf(lease: Lease): Offer {
   const { generation, offsets, attempt, attemptsMax } = lease;
-  if (isSpent(lease)) return { kind: "dead", generation, offsets, attempt };
+  if (isExhausted(lease)) return { kind: "dead", generation, offsets, attempt };
   const isLastAttempt = attempt > 0 && attemptsMax !== null && attempt + 1 >= attemptsMax;
   return { kind: "again", generation, offsets: isLastAttempt ? offsets.slice(0, 1) : offsets, isLastAttempt };
 }
 
-function storedOf({ generation: _, ...lease }: Lease, now: Now): StoredLease {
-  return { ...lease, untilMs: wallOf(lease.untilMs, now) };
+function toStoredLease({ generation: _, ...lease }: Lease, now: Now): StoredLease {
+  return { ...lease, untilMs: toWallMs(lease.untilMs, now) };
 }
 
-function wallOf(monotonicMs: number, now: Now): number {
+function toWallMs(monotonicMs: number, now: Now): number {
   return Math.max(0, Math.round(now.wallMs + monotonicMs - now.monotonicMs));
 }

@@ -1,4 +1,7 @@
-/** What a protocol may ask about leases. A group is used by workers with leases or by members, never by both at once. */
+/**
+ * The lease API used by the protocol handlers. A group has either lease workers or members, never both at the same
+ * time.
+ */
 import type { Pending } from "../../../base/async.ts";
 import type { TimestampMs } from "../../../base/ids.ts";
 import type { StoredRecord } from "../../../records/record.ts";
@@ -25,10 +28,10 @@ export interface QuotaOwner {
   readonly clientId: string;
 }
 
-export interface TakeRequest extends LeaseTerms {
+export interface AcquireRequest extends LeaseTerms {
   readonly topics: readonly string[];
   readonly recordsMax: number;
-  /** Bytes of keys, values and headers; the first record comes whatever its size. */
+  /** The limit on key, value and header bytes. The first record is returned even if it is larger. */
   readonly bytesMax: number;
   /** How long to wait for a first record. */
   readonly waitMs: number;
@@ -37,24 +40,28 @@ export interface TakeRequest extends LeaseTerms {
 }
 
 export interface AcquiredLease extends TopicPartition {
-  /** What the worker shows to acknowledge. */
+  /** The token that the worker presents to acknowledge, release or extend the lease. */
   readonly token: string;
   readonly attempt: number;
   readonly expiresMs: TimestampMs;
   readonly records: readonly StoredRecord[];
 }
 
-/** A wait that its caller may end early. */
+/** A long poll that the caller can cancel. */
 export type PendingLeases = Pending<readonly AcquiredLease[]>;
 
 export interface LeasesApi {
   /**
-   * Gives out records; nothing when none came in time. `unknown_topic`, `inconsistent_group_protocol` while the group
-   * has members or leases of the other mode, `overloaded` when too many records are given out.
+   * Acquires leases. The result is empty if no records arrive within `waitMs`. Fails with `unknown_topic`, with
+   * `inconsistent_group_protocol` if the group has members or leases in the other mode, and with `overloaded` if too
+   * many records are leased.
    */
-  take(groupId: string, request: TakeRequest): PendingLeases;
-  /** Durable when it resolves, with an outcome for each change: `lease_fenced` for a lease that the worker has no more. */
+  take(groupId: string, request: AcquireRequest): PendingLeases;
+  /**
+   * Resolves once the changes are durable, with one result each: `lease_fenced` if the worker no longer holds the
+   * lease.
+   */
   change(groupId: string, changes: readonly LeaseChange[]): Promise<readonly ChangeOutcome[]>;
-  /** Appends a group's dead letters to their topic again, and removes them from the dead-letter topic. How many. */
+  /** Moves a group's dead letters back to their source topic. Returns the number of records moved. */
   retryDeadLetters(groupId: string, topic: string, quotaOwner?: QuotaOwner | null): Promise<number>;
 }

@@ -1,4 +1,4 @@
-/** Reads records of one partition in one go, for workers that get them by lease. */
+/** Reads a range of records from one partition, for leasing to workers. */
 import { SentinelError } from "../../../base/errors.ts";
 import { type Offset, partitionName } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
@@ -9,9 +9,9 @@ import type { StoredRecord } from "../../../records/record.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
 import type { ReadableLog } from "../../runtime/partition_client.ts";
 
-export interface Run {
+export interface RecordRange {
   readonly records: readonly StoredRecord[];
-  /** Below it there are no other records. */
+  /** The range contains no other matching records below this offset. */
   readonly end: Offset;
 }
 
@@ -19,37 +19,37 @@ export interface RangeLimits {
   readonly from: Offset;
   /** Exclusive. */
   readonly to: Offset;
-  /** Absent: all records. */
+  /** Defaults to all records. */
   readonly isWanted?: (offset: Offset) => boolean;
   readonly recordsMax: number;
   readonly bytesMax: number;
-  /** The first record comes whatever its size. */
-  readonly takesFirst: boolean;
+  /** Return the first record even if it exceeds the limits. */
+  readonly minOneRecord: boolean;
 }
 
-export async function readRange(log: ReadableLog, compression: Compression, bounds: RangeLimits): Promise<Run> {
-  const { to, isWanted = () => true, recordsMax, bytesMax, takesFirst } = bounds;
+export async function readRange(log: ReadableLog, compression: Compression, limits: RangeLimits): Promise<RecordRange> {
+  const { to, isWanted = () => true, recordsMax, bytesMax, minOneRecord } = limits;
   const records: StoredRecord[] = [];
   let bytes = 0;
-  let position = Math.max(bounds.from, log.startOffset);
-  while (position < to) {
-    const batches = await log.read(position, Math.max(1, bytesMax - bytes));
-    // Compaction has taken what was there.
+  let nextOffset = Math.max(limits.from, log.startOffset);
+  while (nextOffset < to) {
+    const batches = await log.read(nextOffset, Math.max(1, bytesMax - bytes));
+    // Compaction has removed the rest of the range.
     if (batches.length === 0) return { records, end: to };
     for (const batch of batches) {
-      for (const record of await recordsOf(log, compression, batch, position, to)) {
+      for (const record of await recordsOf(log, compression, batch, nextOffset, to)) {
         if (!isWanted(record.offset)) continue;
         const size = contentBytes(record);
         const isFull = records.length >= recordsMax || bytes + size > bytesMax;
-        if (isFull && !(records.length === 0 && takesFirst)) return { records, end: record.offset };
+        if (isFull && !(records.length === 0 && minOneRecord)) return { records, end: record.offset };
         records.push(record);
         bytes += size;
       }
-      position = Math.max(position, batch.endOffset);
-      if (position >= to) break;
+      nextOffset = Math.max(nextOffset, batch.endOffset);
+      if (nextOffset >= to) break;
     }
   }
-  return { records, end: Math.max(to, bounds.from) };
+  return { records, end: Math.max(to, limits.from) };
 }
 
 async function recordsOf(

@@ -1,59 +1,62 @@
-/** What leases are made of, in memory, in the log and in what protocols ask. */
+/** Lease types: in-memory state, stored records and requests. */
 import type { Offset, PartitionId, TimestampMs } from "../../../base/ids.ts";
 
 /**
- * `ordered`: a partition has at most one live lease, and what comes back is given out first. `share`: many workers take
- * records of one partition, each with a lease of its own.
+ * `ordered`: a partition has at most one active lease, and released records are redelivered first. `share`: many
+ * workers hold separate leases on one partition.
  */
 export type LeaseMode = "ordered" | "share";
 
-/** Records of one partition that one worker has, or had and did not acknowledge. */
+/** Records of one partition that a worker holds, or held without acknowledging them. */
 export interface StoredLease {
-  /** What is not acknowledged, ascending; never empty. */
+  /** The unacknowledged offsets, ascending. Never empty. */
   readonly offsets: readonly Offset[];
-  /** How often these records were given out. */
+  /** The number of times that these records have been delivered. */
   readonly attempt: number;
-  /** After so many they go to the dead-letter topic; null: never. */
+  /** The records are dead-lettered after this many attempts. Null means unlimited. */
   readonly attemptsMax: number | null;
-  /** Random text that only the worker knows. */
+  /** A random string that only the holder knows. */
   readonly secret: string;
-  /** A worker has it until `untilMs`. Else it came back, and is not given out before `untilMs`. */
+  /**
+   * If true, a worker holds the lease until `untilMs`. If false, it was released and is redelivered from `untilMs` on.
+   */
   readonly isLive: boolean;
   readonly untilMs: TimestampMs;
-  /** How long that was when it was said: after a restart no more is left, wherever the clock was set. */
+  /**
+   * The duration from which `untilMs` was computed. Caps the remaining time after a restart, in case the clock changed.
+   */
   readonly lengthMs: number;
 }
 
-/** What a group's leases in one partition have together. */
+/** The state shared by a group's leases on one partition. */
 export interface StoredLeasedPartition {
   readonly mode: LeaseMode;
-  /** Of the newest lease; each gets the next one. */
+  /** The generation of the newest lease. Each new lease increments it. */
   readonly generation: number;
-  /** Records from here on were never given out. Below it, a record that is in no lease is acknowledged. */
+  /** The first offset that has never been delivered. A lower offset that is in no lease is acknowledged. */
   readonly next: Offset;
-  /** `generation:secret` of the last leases that an acknowledgement has ended, the oldest first. */
+  /** `generation:secret` of the most recent fully acknowledged leases, oldest first. */
   readonly finished: readonly string[];
 }
 
-interface LeaseRecordPlace {
+interface LeaseRecordKey {
   readonly group: string;
   readonly topic: string;
   readonly partition: PartitionId;
 }
 
-/** Records of ours in `__consumer_offsets`; null is a tombstone. */
+/** Sentinel-specific records in `__consumer_offsets`. A null value is a tombstone. */
 export type LeaseRecord =
-  | LeaseRecordPlace & { readonly type: "leased partition"; readonly value: StoredLeasedPartition | null }
-  | LeaseRecordPlace & { readonly type: "lease"; readonly generation: number; readonly value: StoredLease | null };
+  | LeaseRecordKey & { readonly type: "leased partition"; readonly value: StoredLeasedPartition | null }
+  | LeaseRecordKey & { readonly type: "lease"; readonly generation: number; readonly value: StoredLease | null };
 
-/** On which terms records are given out. */
 export interface LeaseTerms {
   readonly mode: LeaseMode;
   readonly leaseMs: number;
   readonly attemptsMax: number | null;
 }
 
-/** Names a live lease to its group. */
+/** Identifies an active lease within its group. */
 export interface LeaseClaim {
   readonly topic: string;
   readonly partition: PartitionId;
@@ -61,7 +64,7 @@ export interface LeaseClaim {
   readonly secret: string;
 }
 
-/** What a worker says of a lease that it has. Without `offsets` and `upTo` it speaks of all records that are left in it. */
+/** A worker's update to a lease that it holds. Without `offsets` or `upTo`, it applies to all remaining records. */
 export type LeaseChange =
   | {
     readonly kind: "ack";
@@ -75,7 +78,7 @@ export type LeaseChange =
     readonly claim: LeaseClaim | null;
     readonly offsets?: readonly Offset[] | undefined;
     readonly delayMs: number;
-    /** To the dead-letter topic, however often they were tried. */
+    /** Dead-letter the records regardless of their attempt count. */
     readonly isDead: boolean;
   }
   | { readonly kind: "extend"; readonly claim: LeaseClaim | null; readonly ms: number };
@@ -86,24 +89,27 @@ export interface LeaseDescription {
   readonly generation: number;
   readonly first: Offset;
   readonly last: Offset;
-  /** Records that are not acknowledged. */
+  /** The number of unacknowledged records. */
   readonly records: number;
   readonly attempt: number;
-  /** `leased` until the time, `returned` and free from the time on, or `dead`: the next call moves them away. */
+  /**
+   * `leased`: held until `untilMs`. `returned`: available from `untilMs` on. `dead`: to be dead-lettered by the next
+   * acquire.
+   */
   readonly state: "leased" | "returned" | "dead";
   readonly untilMs: TimestampMs;
 }
 
 const TOKEN = /^([a-zA-Z0-9._-]{1,249}):(0|[1-9][0-9]{0,5}):([1-9][0-9]{0,14}):([0-9a-f]{16})$/;
 
-/** The text that a worker shows to acknowledge. */
+/** Builds the token that a worker presents to update its lease. */
 export function formatLeaseToken({ topic, partition, generation, secret }: LeaseClaim): string {
   return `${topic}:${partition}:${generation}:${secret}`;
 }
 
-/** Null: no lease ever had this token. */
-export function parseLeaseToken(text: string): LeaseClaim | null {
-  const match = TOKEN.exec(text);
+/** Returns null if the token is malformed. */
+export function parseLeaseToken(token: string): LeaseClaim | null {
+  const match = TOKEN.exec(token);
   if (match === null) return null;
   const [, topic = "", partition, generation, secret = ""] = match;
   return { topic, partition: Number(partition), generation: Number(generation), secret };

@@ -1,94 +1,96 @@
-/** Workers that take records of one partition, over a group's pure machine and a log that only has offsets. */
+/** Drives lease workers on one partition, using the group state machine and a fake log that has only offsets. */
 import type { ErrorCode } from "../../../../src/base/errors.ts";
 import type { ChangeOutcome, Granted, ReadOffer } from "../../../../src/coordinator/group/lease/group_leases.ts";
 import type { Offer } from "../../../../src/coordinator/group/lease/leased_partition.ts";
 import type { LeaseChange, LeaseClaim, LeaseTerms } from "../../../../src/coordinator/group/lease/types.ts";
 import { GroupHarness } from "../group_harness.ts";
 
-export const PLACE = { topic: "t", partition: 0 };
+export const PARTITION = { topic: "t", partition: 0 };
 
-export interface ToldLease {
+export interface WorkerLease {
   readonly claim: LeaseClaim;
   readonly offsets: readonly number[];
   readonly attempt: number;
 }
 
-export class LeaseDriver {
+export class LeaseHarness {
   readonly groups = new GroupHarness();
-  /** Records of the partition. */
+  /** The log end offset. */
   end = 0;
   readonly dead: number[] = [];
   #secrets = 0;
-  readonly #asked = new Map<number, (error: ErrorCode | null) => void>();
+  readonly #callbacks = new Map<number, (error: ErrorCode | null) => void>();
 
   constructor() {
-    this.groups.onAnswer = (ticket, { error }) => {
-      const heard = this.#asked.get(ticket);
-      this.#asked.delete(ticket);
-      heard?.(error);
+    this.groups.onResponse = (requestId, { error }) => {
+      const onResult = this.#callbacks.get(requestId);
+      this.#callbacks.delete(requestId);
+      onResult?.(error);
     };
   }
 
-  /** Leases as the broker gives them out; `heard` is called when the worker is told. */
-  take(terms: LeaseTerms, recordsMax: number, heard: (leases: readonly ToldLease[] | ErrorCode) => void): void {
+  /** Acquires leases as the broker would. Calls `onResult` when the worker receives the response. */
+  acquire(terms: LeaseTerms, recordsMax: number, onResult: (leases: readonly WorkerLease[] | ErrorCode) => void): void {
     const { group, now } = this.groups;
-    const fault = group.leaseFault();
-    if (fault !== null) return heard(fault);
+    const rejection = group.validateLeaseRequest();
+    if (rejection !== null) return onResult(rejection);
     const offers = this.#offers(terms);
-    if (offers === "conflict") return heard("inconsistent_group_protocol");
+    if (offers === "conflict") return onResult("inconsistent_group_protocol");
     const read = this.#read(offers, recordsMax);
-    if (read.length === 0) return heard([]);
+    if (read.length === 0) return onResult([]);
     let granted: readonly Granted[] = [];
-    const ticket = this.groups.ask((each) => granted = group.leases.grant(read, terms, each, now));
-    this.#asked.set(ticket, (error) => {
-      if (error !== null) return heard(error);
-      heard(granted.flatMap((lease, at) => {
+    const requestId = this.groups.submit((each) => granted = group.leases.grant(read, terms, each, now));
+    this.#callbacks.set(requestId, (error) => {
+      if (error !== null) return onResult(error);
+      onResult(granted.flatMap((lease, at) => {
         if (lease === null) return [];
         const { generation, offsets, attempt } = lease;
-        return [{ claim: { ...PLACE, generation, secret: read[at]!.secret }, offsets, attempt }];
+        return [{ claim: { ...PARTITION, generation, secret: read[at]!.secret }, offsets, attempt }];
       }));
     });
   }
 
-  change(change: LeaseChange, heard: (outcome: ChangeOutcome) => void): void {
+  change(change: LeaseChange, onResult: (outcome: ChangeOutcome) => void): void {
     const { group, now } = this.groups;
-    const fault = group.leaseFault();
-    if (fault !== null) return heard({ error: fault });
+    const rejection = group.validateLeaseRequest();
+    if (rejection !== null) return onResult({ error: rejection });
     let outcome: ChangeOutcome = { error: null };
-    const ticket = this.groups.ask((each) => [outcome = outcome] = group.leases.change([change], each, now));
-    this.#asked.set(ticket, (error) => heard(error === null ? outcome : { error }));
+    const requestId = this.groups.submit((each) => [outcome = outcome] = group.leases.change([change], each, now));
+    this.#callbacks.set(requestId, (error) => onResult(error === null ? outcome : { error }));
   }
 
-  /** The process is gone, with all that waited; of what it was appending the first `stored` batches are there. */
+  /** Simulates a crash. Pending requests are lost, and only the first `stored` in-flight appends survive. */
   restart(stored: number): void {
     for (const records of [...this.groups.pending.values()].slice(0, stored)) this.groups.records.push(...records);
-    this.#asked.clear();
+    this.#callbacks.clear();
     this.groups.restart();
   }
 
   #offers(terms: LeaseTerms): readonly Offer[] | "conflict" {
     while (true) {
       const { group, now } = this.groups;
-      const offers = group.leases.offers(PLACE.topic, PLACE.partition, terms.mode, now);
+      const offers = group.leases.offers(PARTITION.topic, PARTITION.partition, terms.mode, now);
       const dead = offers === "conflict" ? undefined : offers.find(({ kind }) => kind === "dead");
       if (dead?.kind !== "dead") return offers;
       this.dead.push(...dead.offsets);
-      this.groups.ask((ticket) => group.leases.bury(PLACE, dead.generation, dead.offsets.at(-1)! + 1, ticket, now));
+      this.groups.submit((requestId) =>
+        group.leases.markDeadLettered(PARTITION, dead.generation, dead.offsets.at(-1)! + 1, requestId, now)
+      );
     }
   }
 
   #read(offers: readonly Offer[], recordsMax: number): ReadOffer[] {
-    let left = recordsMax;
+    let remaining = recordsMax;
     let hasLast = false;
     return offers.flatMap((offer): ReadOffer[] => {
       const isLast = offer.kind === "again" && offer.isLastAttempt;
       const all = offer.kind === "new" ? offsetsFrom(offer.from, this.end) : offer.offsets;
-      const offsets = all.slice(0, offer.kind === "new" ? Math.min(left, offer.recordsMax) : left);
+      const offsets = all.slice(0, offer.kind === "new" ? Math.min(remaining, offer.recordsMax) : remaining);
       if (offsets.length === 0 || (isLast && hasLast)) return [];
       hasLast ||= isLast;
-      left -= offsets.length;
+      remaining -= offsets.length;
       const secret = (++this.#secrets).toString(16).padStart(16, "0");
-      return [{ ...PLACE, topicId: "t", offer, read: { offsets, end: offsets.at(-1)! + 1 }, secret }];
+      return [{ ...PARTITION, topicId: "t", offer, read: { offsets, end: offsets.at(-1)! + 1 }, secret }];
     });
   }
 }

@@ -4,47 +4,49 @@ import { LIMITS } from "../../../../src/base/limits.ts";
 import { deadLetterTopic } from "../../../../src/coordinator/group/lease/dead_letters.ts";
 import { decodeLeaseRecord, encodeLeaseRecord } from "../../../../src/coordinator/group/lease/lease_records.ts";
 import type { LeaseRecord, LeaseTerms } from "../../../../src/coordinator/group/lease/types.ts";
-import { LeaseDriver, type ToldLease } from "./lease_harness.ts";
+import { LeaseHarness, type WorkerLease } from "./lease_harness.ts";
 
 const SHARE: LeaseTerms = { mode: "share", leaseMs: 1_000, attemptsMax: null };
 
-test("a group's workers have no more than leasedPartitionRecordsMax records of a partition", () => {
-  const driver = new LeaseDriver();
-  driver.end = LIMITS.leasedPartitionRecordsMax + LIMITS.leaseRecordsMax;
-  const told: ToldLease[] = [];
+test("GroupLeases leases at most leasedPartitionRecordsMax records of a partition", () => {
+  const harness = new LeaseHarness();
+  harness.end = LIMITS.leasedPartitionRecordsMax + LIMITS.leaseRecordsMax;
+  const granted: WorkerLease[] = [];
   const settle = () => {
-    while (driver.groups.take().length > 0) while (driver.groups.pending.size > 0) driver.groups.settle(null);
+    while (harness.groups.drainEffects().length > 0) {
+      while (harness.groups.pending.size > 0) harness.groups.completeAppend(null);
+    }
   };
-  const take = (): number => {
-    const before = told.length;
-    driver.take(SHARE, LIMITS.leaseRecordsMax, (leases) => {
+  const acquire = (): number => {
+    const before = granted.length;
+    harness.acquire(SHARE, LIMITS.leaseRecordsMax, (leases) => {
       assert.ok(typeof leases !== "string");
-      told.push(...leases);
+      granted.push(...leases);
     });
     settle();
-    return told.slice(before).reduce((sum, { offsets }) => sum + offsets.length, 0);
+    return granted.slice(before).reduce((sum, { offsets }) => sum + offsets.length, 0);
   };
-  for (let taken = 0; taken < LIMITS.leasedPartitionRecordsMax; taken += LIMITS.leaseRecordsMax) {
-    assert.equal(take(), LIMITS.leaseRecordsMax);
+  for (let acquired = 0; acquired < LIMITS.leasedPartitionRecordsMax; acquired += LIMITS.leaseRecordsMax) {
+    assert.equal(acquire(), LIMITS.leaseRecordsMax);
   }
-  assert.equal(take(), 0);
-  driver.change({ kind: "ack", claim: told[3]!.claim, upTo: told[3]!.offsets[0]! }, ({ error }) => {
+  assert.equal(acquire(), 0);
+  harness.change({ kind: "ack", claim: granted[3]!.claim, upTo: granted[3]!.offsets[0]! }, ({ error }) => {
     assert.equal(error, null);
   });
   settle();
-  assert.equal(take(), 1);
+  assert.equal(acquire(), 1);
 });
 
-test("records of leases are read as they were written; an invalid one names its fault", () => {
-  const place = { group: 'a "group"\ud800', topic: "t", partition: 3 };
+test("decodeLeaseRecord round-trips valid records and rejects invalid ones", () => {
+  const source = { group: 'a "group"\ud800', topic: "t", partition: 3 };
   const lease = { attempt: 2, attemptsMax: 5, secret: "ab", isLive: true, untilMs: 7, lengthMs: 9 };
   const all = Array.from({ length: LIMITS.leaseRecordsMax }, (_, at) => at * 2);
   const records: LeaseRecord[] = [
-    { type: "leased partition", ...place, value: { mode: "share", generation: 9, next: 12, finished: ["8:00ff"] } },
-    { type: "leased partition", ...place, value: null },
-    { type: "lease", ...place, generation: 9, value: { ...lease, offsets: [1, 2, 3, 7] } },
-    { type: "lease", ...place, generation: 9, value: { ...lease, offsets: all, attemptsMax: null } },
-    { type: "lease", ...place, generation: 9, value: null },
+    { type: "leased partition", ...source, value: { mode: "share", generation: 9, next: 12, finished: ["8:00ff"] } },
+    { type: "leased partition", ...source, value: null },
+    { type: "lease", ...source, generation: 9, value: { ...lease, offsets: [1, 2, 3, 7] } },
+    { type: "lease", ...source, generation: 9, value: { ...lease, offsets: all, attemptsMax: null } },
+    { type: "lease", ...source, generation: 9, value: null },
   ];
   for (const record of records) {
     const { key, value } = encodeLeaseRecord(record);
@@ -70,11 +72,11 @@ test("records of leases are read as they were written; an invalid one names its 
     ]
   ) {
     const decoded = decodeLeaseRecord(bytes(badKey), bytes(badValue));
-    assert.ok("fault" in decoded, `${JSON.stringify([badKey, badValue])} was taken`);
+    assert.ok("fault" in decoded, `${JSON.stringify([badKey, badValue])} was accepted`);
   }
 });
 
-test("every group has a dead-letter topic of its own, with a name that a topic may have", () => {
+test("deadLetterTopic returns a distinct, valid topic name for every group", () => {
   assert.equal(deadLetterTopic("orders", "billing"), "orders.dead.billing");
   const names = ["a b", "a_b", "a/b", "é", "x".repeat(300), "x".repeat(301)].map((id) => deadLetterTopic("t", id));
   assert.equal(new Set(names).size, names.length);

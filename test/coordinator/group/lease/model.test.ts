@@ -8,8 +8,8 @@ const RUNS = bySize(5, 100, 500);
 const STEPS = 400;
 
 for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
-  test(`random workers in mode ${mode}: every record is done, none comes again, nobody shares a lease`, () => {
-    const seen = { taken: 0, again: 0, acknowledged: 0, fenced: 0, refused: 0, restarts: 0, dead: 0 };
+  test(`leases in ${mode} mode under random workers: no record is lost, shared, or redelivered after its ack`, () => {
+    const seen = { acquired: 0, redelivered: 0, acknowledged: 0, fenced: 0, failedAppends: 0, restarts: 0, dead: 0 };
     for (let seed = 1; seed <= RUNS; seed++) {
       const workers = new RandomWorkers(seed, mode);
       try {

@@ -9,7 +9,7 @@ import { openBroker, produce, values } from "../../../broker/broker_fixture.ts";
 const DEAD = "orders.dead.g";
 const LARGE = "x".repeat(2_000);
 
-function take(broker: Broker, mode: LeaseMode) {
+function acquire(broker: Broker, mode: LeaseMode) {
   const terms = { mode, leaseMs: 60_000, attemptsMax: null };
   return broker.groups.leases.take("g", { ...terms, topics: ["orders"], recordsMax: 9, bytesMax: 1e6, waitMs: 0 })
     .result;
@@ -18,7 +18,7 @@ function take(broker: Broker, mode: LeaseMode) {
 /** Nacks offsets 0 and 1 of partition 0 as dead letters, and produces one more record. */
 async function nackTwo(broker: Broker, mode: LeaseMode): Promise<void> {
   for (const value of ["small", LARGE]) await produce(broker, "orders", value, 0);
-  const [lease] = await take(broker, mode);
+  const [lease] = await acquire(broker, mode);
   const claim = parseLeaseToken(lease!.token);
   await broker.groups.leases.change("g", [{ kind: "nack", claim, delayMs: 0, isDead: true }]);
   await produce(broker, "orders", "next", 0);
@@ -36,11 +36,11 @@ for (const { code, name, bad, good, offset } of CASES) {
     await broker.createTopic(DEAD, { config: { [name]: bad } });
     await nackTwo(broker, "ordered");
     const message = new RegExp(`offset ${offset} of orders-0 .*${DEAD} of group "g".*${name}`);
-    await rejects(take(broker, "ordered"), { code, message });
+    await rejects(acquire(broker, "ordered"), { code, message });
 
     await broker.alterTopic(DEAD, { config: { [name]: good } });
     clock.advance(LIMITS.deadLetterRetryMs);
-    equal((await take(broker, "ordered"))[0]!.records[0]!.offset, 2);
+    equal((await acquire(broker, "ordered"))[0]!.records[0]!.offset, 2);
     deepEqual(await values(broker, DEAD), ["small", LARGE]);
   });
 }
@@ -54,7 +54,7 @@ test("a rejected dead letter is logged, and blocks neither share mode nor other 
     await broker.createTopic(DEAD, { config: { "max.message.bytes": "1000" } });
     await nackTwo(broker, mode);
     await produce(broker, "orders", "other", 1);
-    deepEqual((await take(broker, mode)).map(({ partition }) => partition).sort(), mode === "share" ? [0, 1] : [1]);
+    deepEqual((await acquire(broker, mode)).map(({ partition }) => partition).sort(), mode === "share" ? [0, 1] : [1]);
     equal(errors.length, 1);
     match(errors[0]!, /offset 1 of orders-0/);
   }
