@@ -32,7 +32,7 @@ export const watermarks: Checker = (observation) => {
       if (requested >= earliest && requested <= tail) {
         throw new Violation(
           "I25",
-          `${partition.name}: offset ${requested} was rejected as out of range, but the log spans ${earliest} to ${tail}`,
+          `${partition.name}: offset ${requested} was out of range, but the log spans ${earliest} to ${tail}`,
         );
       }
       if (requested > tail && requested <= before.durableEnd) {
