@@ -1,13 +1,13 @@
 /**
- * The records of `__idempotency_keys`. The record key is the topic id, a space and the idempotency key. The value is one
+ * Records of `__idempotency_keys`. The record key is the topic id, a space and the idempotency key. The value is one
  * of the following JSON objects (`answer` is the result), or a tombstone if the idempotency key was released.
  *
  *   { "type": "intent", "hash", "producerId": "7", "epoch": 0, "route": [[partition, count], …],
  *     "runs": [[partition, firstSequence, count], …], "landed": [[partition, first, count], …] }
  *   { "type": "answer", "hash", "route", "pieces": [[partition, first, count], …], "durability" }
  *
- * An intent is durable before the first record of its request is appended. After a crash, each partition's producer state
- * shows how much of its sequence range (`runs`) was stored.
+ * An intent is durable before the first record of its request is appended. After a crash, the producer state
+ * of each partition shows how much of its sequence range (`runs`) was stored.
  */
 import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { decodeUtf8 } from "../../bytes/utf8.ts";

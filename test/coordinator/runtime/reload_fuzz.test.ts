@@ -1,4 +1,4 @@
-/** Fuzzes every coordinator and the metadata log: whatever was acknowledged loads again, after a restart and on a follower. */
+/** Verifies by fuzzing that every acknowledged write to an internal log loads after a restart and on a follower. */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
