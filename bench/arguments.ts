@@ -1,22 +1,22 @@
 import { parseArgs } from "node:util";
 
-/** What the command line asks for. */
+/** The parsed command line of `npm run bench`. */
 export interface BenchArguments {
   readonly workloads: readonly string[];
   readonly isSmoke: boolean;
   readonly isJson: boolean;
-  /** Results are appended here, a line of JSON each. */
+  /** The file to which results are appended, one line of JSON each. */
   readonly outPath: string | null;
   /** Merge this file into `bench/results.jsonl` and regenerate the page and charts, without running a workload. */
   readonly tablePath: string | null;
 }
 
-/** The arguments, or what is wrong with them. `all` stands for every workload but those of `except`. */
+/** Parses the command line, or returns an error message. `all` selects every workload that is not in `except`. */
 export function parseBenchArguments(
   args: readonly string[],
   names: readonly string[],
   except: readonly string[],
-): BenchArguments | { readonly fault: string } {
+): BenchArguments | { readonly error: string } {
   let parsed;
   try {
     parsed = parseArgs({
@@ -30,11 +30,11 @@ export function parseBenchArguments(
       },
     });
   } catch (thrown) {
-    return { fault: thrown instanceof Error ? thrown.message : String(thrown) };
+    return { error: thrown instanceof Error ? thrown.message : String(thrown) };
   }
   const { values, positionals } = parsed;
   const unknown = positionals.filter((name) => name !== "all" && !names.includes(name));
-  if (unknown.length > 0) return { fault: `There is no workload ${unknown.join(", ")}` };
+  if (unknown.length > 0) return { error: `Unknown workload: ${unknown.join(", ")}` };
   let workloads: readonly string[] = positionals;
   if (positionals.includes("all")) workloads = names.filter((name) => !except.includes(name));
   else if (positionals.length === 0 && values.smoke === true) workloads = names;

@@ -1,4 +1,4 @@
-/** Segment logs for the workloads that measure storage alone. */
+/** Segment log helpers for the workloads that measure storage without a broker. */
 import { type RecoveryReport } from "../src/storage/segments/recover_segments.ts";
 import { createLog, type LogLocation } from "../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../src/storage/segments/segment_storage.ts";
@@ -7,7 +7,7 @@ import type { LogSettings, PartitionLog } from "../src/storage/partition_log.ts"
 import type { Platform } from "../src/platform/platform.ts";
 import { own } from "../test/storage/log_fixture.ts";
 
-/** The defaults of a topic. */
+/** The default log settings of a topic. */
 export const LOG_SETTINGS: LogSettings = {
   segmentBytes: 1_073_741_824,
   segmentMs: 604_800_000,
@@ -21,7 +21,7 @@ export function logLocation(platform: Platform, directory: string): LogLocation 
   return { disk: platform.disk, clock: platform.clock, directory, identity: new Uint8Array(20) };
 }
 
-/** Owned as by a partition with one replica. */
+/** Opens a log and takes ownership of it in the same way as a partition with one replica. */
 export async function openLog(
   platform: Platform,
   directory: string,
@@ -36,7 +36,7 @@ export async function createBenchLog(platform: Platform, directory: string): Pro
   return (await openLog(platform, directory)).log;
 }
 
-/** The log's only segment. */
+/** Returns the path of the segment file with base offset 0. */
 export function firstSegmentPath(directory: string): string {
   return `${directory}/${"0".repeat(20)}.log`;
 }

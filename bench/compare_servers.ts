@@ -1,20 +1,20 @@
-/** Two servers under the same load, in turn. */
-import type { Figure, Target } from "./measurement.ts";
+/** Compares two servers by applying the same load to each in alternating rounds. */
+import type { Measurement, Target } from "./measurement.ts";
 import { type LoadClient, runLoad } from "./load.ts";
 import { compareInRounds, type Comparison, comparisonOf } from "./rounds.ts";
-import { processorMs, type ServerProcess } from "./server_process.ts";
-import { type BenchContext, besideFigure } from "./workload.ts";
+import { cpuTimeMs, type ServerProcess } from "./server_process.ts";
+import { type BenchContext, withBaseline } from "./workload.ts";
 
-/** A server and those who load it. */
+/** A server and the clients that generate its load. */
 export interface LoadedServer {
   readonly server: ServerProcess;
   readonly clients: readonly LoadClient[];
 }
 
-/** How the figures are called, and how many records a request is. */
-export interface ServerFigureNames {
+/** The labels of the resulting measurements, and the number of records per request. */
+export interface ComparisonLabels {
   readonly workload: string;
-  /** In front of both figures' names: `single_`; empty for none. */
+  /** The prefix of both measurement names, such as `single_`. May be empty. */
   readonly prefix: string;
   readonly beside: string;
   readonly records: number;
@@ -22,47 +22,53 @@ export interface ServerFigureNames {
 }
 
 /**
- * Two figures: records a second, and the processor time that the server itself takes for a record. The second holds on a
- * machine that has other work too, where everybody waits for a processor. Closes the clients.
+ * Measures records per second and the server's CPU time per record, and then closes the clients. CPU time remains
+ * meaningful on a busy machine, where throughput suffers because processes compete for cores.
  */
 export async function compareServers(
   context: BenchContext,
-  names: ServerFigureNames,
-  limit: LoadedServer,
-  ours: LoadedServer,
-): Promise<Figure[]> {
+  names: ComparisonLabels,
+  baseline: LoadedServer,
+  subject: LoadedServer,
+): Promise<Measurement[]> {
   const rounds = context.isSmoke ? 1 : 5;
   const roundMs = context.isSmoke ? 100 : 2_000;
-  const limitCosts: number[] = [];
-  const ourCosts: number[] = [];
+  const baselineCosts: number[] = [];
+  const subjectCosts: number[] = [];
   const measure = async ({ server, clients }: LoadedServer, costs: number[]) => {
-    const beforeMs = await processorMs(server.processId);
+    const beforeMs = await cpuTimeMs(server.processId);
     const { requests, perSecond } = await runLoad(context.platform.clock, clients, roundMs);
-    costs.push((await processorMs(server.processId) - beforeMs) * 1_000 / requests);
+    costs.push((await cpuTimeMs(server.processId) - beforeMs) * 1_000 / requests);
     return perSecond;
   };
   try {
-    const rate = await compareInRounds(rounds, () => measure(limit, limitCosts), () => measure(ours, ourCosts));
-    const cost = comparisonOf(limitCosts.slice(-rounds), ourCosts.slice(-rounds));
-    return figuresOf(names, rate, cost);
+    const rate = await compareInRounds(
+      rounds,
+      () => measure(baseline, baselineCosts),
+      () => measure(subject, subjectCosts),
+    );
+    const cost = comparisonOf(baselineCosts.slice(-rounds), subjectCosts.slice(-rounds));
+    return toMeasurements(names, rate, cost);
   } finally {
-    for (const client of [...limit.clients, ...ours.clients]) client.close();
+    for (const client of [...baseline.clients, ...subject.clients]) client.close();
   }
 }
 
-function figuresOf(names: ServerFigureNames, rate: Comparison, cost: Comparison): Figure[] {
+function toMeasurements(names: ComparisonLabels, rate: Comparison, cost: Comparison): Measurement[] {
   const { workload, prefix, beside, records, target } = names;
   const rateNamed = { workload, figure: `${prefix}records_per_s`, unit: "1/s", beside };
-  const figures = [besideFigure(target === undefined ? rateNamed : { ...rateNamed, target }, scaled(rate, records))];
-  // No processor times outside Linux; too few ticks in a smoke run to divide by.
+  const measurements = [
+    withBaseline(target === undefined ? rateNamed : { ...rateNamed, target }, scaled(rate, records)),
+  ];
+  // CPU time is unavailable outside Linux, and a smoke run may use too few clock ticks to compute a ratio.
   if (Number.isFinite(cost.ratio)) {
     const costNamed = { workload, figure: `${prefix}server_us_per_record`, unit: "us", beside };
-    figures.push(besideFigure(costNamed, scaled(cost, 1 / records)));
+    measurements.push(withBaseline(costNamed, scaled(cost, 1 / records)));
   }
-  return figures;
+  return measurements;
 }
 
-/** The same comparison in another unit. */
+/** Converts a comparison to another unit. */
 function scaled(comparison: Comparison, factor: number): Comparison {
   const { value, besideValue } = comparison;
   return { ...comparison, value: value * factor, besideValue: besideValue * factor };

@@ -4,7 +4,7 @@ export interface DiskCounts {
   writtenBytes: number;
 }
 
-/** A disk that counts what is written through it. */
+/** Wraps a disk and counts the bytes written to it. */
 export function countingDisk(disk: Disk): { readonly disk: Disk; readonly counts: DiskCounts } {
   const counts: DiskCounts = { writtenBytes: 0 };
   const counting: Disk = {

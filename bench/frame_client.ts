@@ -8,7 +8,7 @@ import { ERROR_REPLY, MESSAGE_TYPES, type MessageName } from "../src/protocols/n
 import { type Payload, writePayload } from "../src/protocols/native/wire/payload.ts";
 import type { LoadClient } from "./load.ts";
 
-/** The bytes of a request that are sent again and again. */
+/** Encodes a native request once, so that it can be sent repeatedly. */
 export function requestFrame(name: MessageName, payload: Payload): Uint8Array {
   return concatBytes(encodeFrame(MESSAGE_TYPES[name], 1, writePayload(payload)));
 }
@@ -16,15 +16,16 @@ export function requestFrame(name: MessageName, payload: Payload): Uint8Array {
 interface FrameClientOptions {
   readonly network: Network;
   readonly port: number;
-  /** Sent one after the other, over and over. */
+  /** The requests to send, in round-robin order. */
   readonly frames: readonly Uint8Array[];
   readonly inFlight: number;
   readonly tls?: ClientTls;
 }
 
 /**
- * One connection with several requests in flight. Replies carry no news for it: one is as good as another, so it only
- * counts them, and an `exchange` ends with the next reply. It costs less than the servers that it measures.
+ * A native protocol connection with several requests in flight. The client must use less CPU than the servers that it
+ * measures, so it only checks each reply's type and does not match request ids: each reply completes the oldest pending
+ * `exchange`.
  */
 export class FrameLoadClient {
   readonly #connection: Connection;
@@ -42,7 +43,7 @@ export class FrameLoadClient {
     void this.#readReplies();
   }
 
-  /** Clients for `runLoad`, one for each request in flight, over one connection. */
+  /** Opens one connection and returns `inFlight` clients for `runLoad` that share it. */
   static async open({ network, port, frames, inFlight, tls }: FrameClientOptions): Promise<LoadClient[]> {
     const client = new FrameLoadClient(await network.connect({ host: "127.0.0.1", port }, tls), frames);
     return Array.from({ length: inFlight }, () => ({
@@ -86,7 +87,9 @@ export class FrameLoadClient {
         this.#decoder.push(chunk);
         for (let body = this.#decoder.next(); body !== null; body = this.#decoder.next()) {
           if (isFrameError(body)) throw new Error(body.error);
-          if (frameType(body) === ERROR_REPLY) throw new Error(`An error reply: ${new TextDecoder().decode(body)}`);
+          if (frameType(body) === ERROR_REPLY) {
+            throw new Error(`The server sent an error reply: ${new TextDecoder().decode(body)}`);
+          }
           this.#waiting.shift()?.resolve();
         }
       }
@@ -103,8 +106,8 @@ export class FrameLoadClient {
   }
 }
 
-/** One request on a connection of its own; the whole reply frame. */
-export async function askFrame(network: Network, port: number, frame: Uint8Array): Promise<Uint8Array> {
+/** Sends one request on a new connection and returns the reply frame, including its length prefix. */
+export async function sendFrame(network: Network, port: number, frame: Uint8Array): Promise<Uint8Array> {
   const connection = await network.connect({ host: "127.0.0.1", port });
   const decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax });
   try {
@@ -116,11 +119,13 @@ export async function askFrame(network: Network, port: number, frame: Uint8Array
       const body = decoder.next();
       if (body === null) continue;
       if (isFrameError(body)) throw new Error(body.error);
-      if (frameType(body) === ERROR_REPLY) throw new Error(`An error reply: ${new TextDecoder().decode(body)}`);
-      const whole = new Uint8Array(4 + body.length);
-      new DataView(whole.buffer).setUint32(0, body.length);
-      whole.set(body, 4);
-      return whole;
+      if (frameType(body) === ERROR_REPLY) {
+        throw new Error(`The server sent an error reply: ${new TextDecoder().decode(body)}`);
+      }
+      const reply = new Uint8Array(4 + body.length);
+      new DataView(reply.buffer).setUint32(0, body.length);
+      reply.set(body, 4);
+      return reply;
     }
   } finally {
     connection.close();

@@ -1,9 +1,9 @@
 import { concatBytes } from "../src/bytes/concat.ts";
 import type { Connection, Network } from "../src/platform/network.ts";
-import { HttpAnswers, type HttpResponse } from "./http_responses.ts";
+import { type HttpResponse, HttpResponseParser } from "./http_responses.ts";
 import type { LoadClient } from "./load.ts";
 
-/** The bytes of a request that are sent again and again. */
+/** Encodes an HTTP request once, so that it can be sent repeatedly. */
 export function httpRequest(
   method: string,
   path: string,
@@ -15,18 +15,18 @@ export function httpRequest(
   return concatBytes([new TextEncoder().encode(`${method} ${path} HTTP/1.1\r\n${lines}\r\n`), body]);
 }
 
-/** One keep-alive connection that sends one request over and over. */
+/** A keep-alive connection that sends the same request repeatedly. */
 export class HttpLoadClient implements LoadClient {
   readonly #connection: Connection;
   readonly #request: readonly Uint8Array[];
-  readonly #answers = new HttpAnswers();
+  readonly #parser = new HttpResponseParser();
 
   private constructor(connection: Connection, request: Uint8Array) {
     this.#connection = connection;
     this.#request = [request];
   }
 
-  /** `count` connections with the same request. */
+  /** Opens `count` connections that all send `request`. */
   static async open(network: Network, port: number, request: Uint8Array, count: number): Promise<HttpLoadClient[]> {
     const clients: HttpLoadClient[] = [];
     for (let index = 0; index < count; index++) {
@@ -37,8 +37,8 @@ export class HttpLoadClient implements LoadClient {
 
   async exchange(): Promise<void> {
     await this.#connection.write(this.#request);
-    const { status } = await readAnswer(this.#connection, this.#answers);
-    if (status !== 200) throw new Error(`The server answered ${status}`);
+    const { status } = await readResponse(this.#connection, this.#parser);
+    if (status !== 200) throw new Error(`The server responded with status ${status}`);
   }
 
   close(): void {
@@ -46,26 +46,28 @@ export class HttpLoadClient implements LoadClient {
   }
 }
 
-/** One request on a connection of its own; the answer's body. */
-export async function askOnce(network: Network, port: number, request: Uint8Array): Promise<Uint8Array> {
+/** Sends one request on a new connection and returns the response body. */
+export async function sendHttpRequest(network: Network, port: number, request: Uint8Array): Promise<Uint8Array> {
   const connection = await network.connect({ host: "127.0.0.1", port });
   try {
     await connection.write([request]);
-    const answers = new HttpAnswers({ keepsBody: true });
-    const { status } = await readAnswer(connection, answers);
-    const body = concatBytes(answers.body);
-    if (status !== 200) throw new Error(`The server answered ${status}: ${new TextDecoder().decode(body)}`);
+    const parser = new HttpResponseParser({ keepsBody: true });
+    const { status } = await readResponse(connection, parser);
+    const body = concatBytes(parser.body);
+    if (status !== 200) {
+      throw new Error(`The server responded with status ${status}: ${new TextDecoder().decode(body)}`);
+    }
     return body;
   } finally {
     connection.close();
   }
 }
 
-async function readAnswer(connection: Connection, answers: HttpAnswers): Promise<HttpResponse> {
+async function readResponse(connection: Connection, parser: HttpResponseParser): Promise<HttpResponse> {
   while (true) {
     const chunk = await connection.read();
     if (chunk === null) throw new Error("The server closed the connection");
-    const answer = answers.push(chunk);
-    if (answer !== null) return answer;
+    const response = parser.push(chunk);
+    if (response !== null) return response;
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Finds the ends of HTTP answers in a stream: just enough of HTTP/1.1 for a load generator, which must cost less than
- * the server that it measures. An answer has a `content-length`, or comes in chunks.
+ * A minimal HTTP/1.1 response parser for the load generator, which must use less CPU than the server that it measures.
+ * A response must have a `content-length` header or use chunked transfer encoding.
  */
 
-/** What `push` found out: how much of the body of the answer in work is still to come; 0: the answer is whole. */
+/** The status and body size of a complete response. */
 export interface HttpResponse {
   readonly status: number;
   readonly bodyBytes: number;
@@ -11,34 +11,37 @@ export interface HttpResponse {
 
 const CR = 13;
 const LF = 10;
-/** More is no head that our servers send. */
+/** The size limit of the status line and headers. No benchmarked server sends more. */
 const HEAD_BYTES_MAX = 16 * 1024;
 
-export class HttpAnswers {
+export class HttpResponseParser {
   #head: Uint8Array = new Uint8Array(0);
   #status = 0;
   #bodyBytes = 0;
-  /** Of the body, or of the chunk that comes now; −1: no answer is in work. */
-  #missing = -1;
+  /** The remaining bytes of the body or of the current chunk, or −1 if no body is being read. */
+  #remainingBytes = -1;
   #isChunked = false;
   #isLastChunk = false;
-  /** The begun line between two chunks. */
+  /** The partially received line between two chunks. */
   #line = "";
   #body: Uint8Array[] | null;
 
-  /** `keepsBody`: `body` gives the last answer's bytes. */
+  /** With `keepsBody`, the parser retains the body of the last response and exposes it as `body`. */
   constructor(options: { readonly keepsBody: boolean } = { keepsBody: false }) {
     this.#body = options.keepsBody ? [] : null;
   }
 
-  /** Pieces of the last answer's body. */
+  /** The body of the last response, in pieces. */
   get body(): readonly Uint8Array[] {
     return this.#body ?? [];
   }
 
-  /** Takes the next bytes. The answer when it ends with them, null when more must come. One answer at a time. */
+  /**
+   * Consumes the next bytes of the stream. Returns the response if they complete it, and otherwise null. Pipelined
+   * responses are not supported.
+   */
   push(chunk: Uint8Array): HttpResponse | null {
-    if (this.#missing >= 0) return this.#takeBody(chunk);
+    if (this.#remainingBytes >= 0) return this.#readBody(chunk);
     let bytes = chunk;
     if (this.#head.length > 0) {
       bytes = new Uint8Array(this.#head.length + chunk.length);
@@ -47,13 +50,13 @@ export class HttpAnswers {
     }
     const end = endOfHead(bytes);
     if (end < 0) {
-      if (bytes.length > HEAD_BYTES_MAX) throw new Error(`A head of more than ${HEAD_BYTES_MAX} bytes`);
+      if (bytes.length > HEAD_BYTES_MAX) throw new Error(`Response headers exceed ${HEAD_BYTES_MAX} bytes`);
       this.#head = bytes;
       return null;
     }
     this.#head = new Uint8Array(0);
     this.#readHead(bytes.subarray(0, end));
-    return this.#takeBody(bytes.subarray(end));
+    return this.#readBody(bytes.subarray(end));
   }
 
   #readHead(bytes: Uint8Array): void {
@@ -63,30 +66,32 @@ export class HttpAnswers {
     this.#isChunked = /\r\ntransfer-encoding: *chunked\r\n/i.test(head);
     this.#isLastChunk = false;
     if (!head.startsWith("HTTP/1.1 ") || (length === null && !this.#isChunked)) {
-      throw new Error(`Not an answer whose end can be known: ${head}`);
+      throw new Error(`Expected an HTTP/1.1 response with a content length or chunked encoding: ${head}`);
     }
     this.#bodyBytes = Number(length?.[1] ?? 0);
-    this.#missing = this.#bodyBytes;
+    this.#remainingBytes = this.#bodyBytes;
     if (this.#body !== null) this.#body = [];
   }
 
-  #takeBody(bytes: Uint8Array): HttpResponse | null {
-    if (this.#isChunked) return this.#takeChunks(bytes);
-    if (bytes.length > this.#missing) throw new Error(`${bytes.length - this.#missing} bytes behind the answer's end`);
+  #readBody(bytes: Uint8Array): HttpResponse | null {
+    if (this.#isChunked) return this.#readChunks(bytes);
+    if (bytes.length > this.#remainingBytes) {
+      throw new Error(`Received ${bytes.length - this.#remainingBytes} bytes after the end of the response`);
+    }
     this.#body?.push(bytes);
-    this.#missing -= bytes.length;
-    if (this.#missing > 0) return null;
-    this.#missing = -1;
+    this.#remainingBytes -= bytes.length;
+    if (this.#remainingBytes > 0) return null;
+    this.#remainingBytes = -1;
     return { status: this.#status, bodyBytes: this.#bodyBytes };
   }
 
-  #takeChunks(bytes: Uint8Array): HttpResponse | null {
+  #readChunks(bytes: Uint8Array): HttpResponse | null {
     for (let at = 0; at < bytes.length;) {
-      if (this.#missing > 0) {
-        const part = bytes.subarray(at, at + this.#missing);
+      if (this.#remainingBytes > 0) {
+        const part = bytes.subarray(at, at + this.#remainingBytes);
         this.#body?.push(part);
         this.#bodyBytes += part.length;
-        this.#missing -= part.length;
+        this.#remainingBytes -= part.length;
         at += part.length;
         continue;
       }
@@ -98,11 +103,11 @@ export class HttpAnswers {
       const line = this.#line.trim();
       this.#line = "";
       if (line !== "") {
-        this.#missing = Number.parseInt(line, 16);
-        this.#isLastChunk = this.#missing === 0;
+        this.#remainingBytes = Number.parseInt(line, 16);
+        this.#isLastChunk = this.#remainingBytes === 0;
       } else if (this.#isLastChunk) {
-        if (at < bytes.length) throw new Error(`${bytes.length - at} bytes behind the answer's end`);
-        this.#missing = -1;
+        if (at < bytes.length) throw new Error(`Received ${bytes.length - at} bytes after the end of the response`);
+        this.#remainingBytes = -1;
         return { status: this.#status, bodyBytes: this.#bodyBytes };
       }
     }
@@ -110,7 +115,7 @@ export class HttpAnswers {
   }
 }
 
-/** Position behind the empty line, or −1. */
+/** Returns the position after the empty line that ends the headers, or −1. */
 function endOfHead(bytes: Uint8Array): number {
   for (let at = bytes.indexOf(LF); at >= 0; at = bytes.indexOf(LF, at + 1)) {
     if (at >= 3 && bytes[at - 1] === CR && bytes[at - 2] === LF && bytes[at - 3] === CR) return at + 1;

@@ -1,29 +1,29 @@
 import type { Connection, Network } from "../src/platform/network.ts";
 import type { Clock } from "../src/platform/clock.ts";
-import { errorOf } from "./kafka_frames.ts";
+import { errorCodeOf } from "./kafka_frames.ts";
 
 /**
- * One connection that speaks Kafka's framing: requests go out as they come, answers come back in their order. It looks
- * into no answer, so that it costs less than the brokers that it measures.
+ * A Kafka protocol connection that pipelines requests and receives the responses in order. It does not decode
+ * responses, so that it uses less CPU than the brokers that it measures.
  */
 export class KafkaConnection {
   readonly #connection: Connection;
-  readonly #waiting: { resolve: (answer: Uint8Array) => void; reject: (reason: unknown) => void }[] = [];
+  readonly #waiting: { resolve: (response: Uint8Array) => void; reject: (reason: unknown) => void }[] = [];
   #unsent: Uint8Array[] = [];
   #isWriting = false;
   #isClosed = false;
 
   private constructor(connection: Connection) {
     this.#connection = connection;
-    void this.#readAnswers();
+    void this.#readResponses();
   }
 
   static async open(network: Network, port: number): Promise<KafkaConnection> {
     return new KafkaConnection(await network.connect({ host: "127.0.0.1", port }));
   }
 
-  /** The answer's body from the correlation id on. */
-  ask(frame: Uint8Array): Promise<Uint8Array> {
+  /** Sends a request frame and returns the response, starting at the correlation id. */
+  send(frame: Uint8Array): Promise<Uint8Array> {
     this.#unsent.push(frame);
     if (!this.#isWriting) void this.#write();
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
@@ -49,14 +49,14 @@ export class KafkaConnection {
     this.#isWriting = false;
   }
 
-  async #readAnswers(): Promise<void> {
-    const pieces = new Pieces();
+  async #readResponses(): Promise<void> {
+    const buffer = new FrameBuffer();
     try {
       while (!this.#isClosed) {
         const chunk = await this.#connection.read();
         if (chunk === null) throw new Error("The broker closed the connection");
-        pieces.push(chunk);
-        for (let frame = pieces.takeFrame(); frame !== null; frame = pieces.takeFrame()) {
+        buffer.push(chunk);
+        for (let frame = buffer.nextFrame(); frame !== null; frame = buffer.nextFrame()) {
           this.#waiting.shift()?.resolve(frame);
         }
       }
@@ -72,8 +72,8 @@ export class KafkaConnection {
   }
 }
 
-/** What has arrived, cut into frames by their four bytes of length. */
-class Pieces {
+/** Buffers received bytes and splits them into frames, each of which has a four-byte length prefix. */
+class FrameBuffer {
   #chunks: Uint8Array[] = [];
   #bytes = 0;
 
@@ -82,8 +82,8 @@ class Pieces {
     this.#bytes += chunk.length;
   }
 
-  /** The next whole frame without its length, or null. */
-  takeFrame(): Uint8Array | null {
+  /** Returns the next complete frame without its length prefix, or null. */
+  nextFrame(): Uint8Array | null {
     if (this.#bytes < 4) return null;
     const first = this.#chunks[0]!;
     const length = viewOf(first.length >= 4 ? first : this.#joined()).getInt32(0);
@@ -112,12 +112,15 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-const LEARN_MS_MAX = 10_000;
+const LEADER_WAIT_MS_MAX = 10_000;
 
-/** Sends a produce request until it succeeds: Kafka's broker learns of a topic a little after its controller has made it. */
-export async function produceWhenLed(connection: KafkaConnection, frame: Uint8Array, clock: Clock): Promise<void> {
-  const endMs = clock.monotonicMs() + LEARN_MS_MAX;
-  while (errorOf("produce", await connection.ask(frame)) !== 0 && clock.monotonicMs() < endMs) {
+/**
+ * Retries a Produce request until it succeeds or `LEADER_WAIT_MS_MAX` elapses. A Kafka broker learns about a new topic
+ * shortly after the controller has created it.
+ */
+export async function produceWithRetry(connection: KafkaConnection, frame: Uint8Array, clock: Clock): Promise<void> {
+  const endMs = clock.monotonicMs() + LEADER_WAIT_MS_MAX;
+  while (errorCodeOf("produce", await connection.send(frame)) !== 0 && clock.monotonicMs() < endMs) {
     await new Promise<void>((resolve) => void clock.after(20, resolve));
   }
 }

@@ -1,7 +1,10 @@
-/** Kafka requests as bytes, made once and sent again and again, and whether their answers are good. */
+/** Encodes Kafka requests that can be sent repeatedly, and checks their responses for errors. */
 import { ByteWriter } from "../src/bytes/byte_writer.ts";
 
-/** API keys with the version that is spoken here: old enough to be plain, young enough for every broker since 2.1. */
+/**
+ * The key and version of each API. These versions predate the flexible encoding, and every broker since Kafka 2.1
+ * supports them.
+ */
 const APIS = {
   produce: [0, 7],
   fetch: [1, 4],
@@ -9,7 +12,7 @@ const APIS = {
   apiVersions: [18, 0],
 } as const;
 const TIMEOUT_MS = 30_000;
-/** The length of the size and of a response's header. */
+/** The size of a response header, which holds only the correlation id. */
 const CORRELATION_BYTES = 4;
 
 function requestFrame(api: keyof typeof APIS, bytesExpected: number, write: (writer: ByteWriter) => void): Uint8Array {
@@ -19,14 +22,14 @@ function requestFrame(api: keyof typeof APIS, bytesExpected: number, write: (wri
   writer.int16(key);
   writer.int16(version);
   writer.int32(1);
-  shortText(writer, "bench");
+  writeString(writer, "bench");
   write(writer);
   const frame = writer.written.slice();
   viewOf(frame).setInt32(0, frame.length - 4);
   return frame;
 }
 
-function shortText(writer: ByteWriter, text: string): void {
+function writeString(writer: ByteWriter, text: string): void {
   const bytes = new TextEncoder().encode(text);
   writer.int16(bytes.length);
   writer.bytes(bytes);
@@ -36,14 +39,14 @@ export function apiVersionsRequest(): Uint8Array {
   return requestFrame("apiVersions", 0, () => {});
 }
 
-/** One batch for one partition, acknowledged by all. */
+/** Encodes a Produce request with one batch for one partition and `acks=all`. */
 export function produceRequest(topic: string, partition: number, batch: Uint8Array): Uint8Array {
   return requestFrame("produce", batch.length, (writer) => {
     writer.int16(-1);
     writer.int16(-1);
     writer.int32(TIMEOUT_MS);
     writer.int32(1);
-    shortText(writer, topic);
+    writeString(writer, topic);
     writer.int32(1);
     writer.int32(partition);
     writer.int32(batch.length);
@@ -51,7 +54,7 @@ export function produceRequest(topic: string, partition: number, batch: Uint8Arr
   });
 }
 
-/** What lies at an offset, up to `bytesMax`, without a wait. */
+/** Encodes a Fetch request for up to `bytesMax` bytes at `offset`, with a maximum wait of 0. */
 export function fetchRequest(topic: string, partition: number, offset: number, bytesMax: number): Uint8Array {
   return requestFrame("fetch", 64, (writer) => {
     writer.int32(-1);
@@ -60,7 +63,7 @@ export function fetchRequest(topic: string, partition: number, offset: number, b
     writer.int32(bytesMax);
     writer.int8(0);
     writer.int32(1);
-    shortText(writer, topic);
+    writeString(writer, topic);
     writer.int32(1);
     writer.int32(partition);
     writer.int64(offset);
@@ -76,24 +79,27 @@ export function createTopicRequest(
 ): Uint8Array {
   return requestFrame("createTopics", 64, (writer) => {
     writer.int32(1);
-    shortText(writer, topic);
+    writeString(writer, topic);
     writer.int32(partitions);
     writer.int16(replicas);
     writer.int32(0);
     writer.int32(Object.keys(config).length);
     for (const [name, value] of Object.entries(config)) {
-      shortText(writer, name);
-      shortText(writer, value);
+      writeString(writer, name);
+      writeString(writer, value);
     }
     writer.int32(TIMEOUT_MS);
     writer.int8(0);
   });
 }
 
-/** The error code of an answer with one topic of `topicBytes` and, where it has any, one partition. */
-export function errorOf(kind: "produce" | "fetch" | "createTopics", answer: Uint8Array): number {
-  const view = viewOf(answer);
-  // Fetch 4 and CreateTopics 2 begin with the throttle time.
+/**
+ * Returns the error code of a response. Returns −1 unless the response has exactly one topic and, for Produce and
+ * Fetch, exactly one partition.
+ */
+export function errorCodeOf(kind: "produce" | "fetch" | "createTopics", response: Uint8Array): number {
+  const view = viewOf(response);
+  // Fetch v4 and CreateTopics v2 responses start with the throttle time.
   let at = CORRELATION_BYTES + (kind === "produce" ? 0 : 4);
   if (view.getInt32(at) !== 1) return -1;
   at += 4;
@@ -103,10 +109,10 @@ export function errorOf(kind: "produce" | "fetch" | "createTopics", answer: Uint
   return view.getInt16(at + 8);
 }
 
-/** Throws when the answer reports an error. */
-export function holdGood(kind: "produce" | "fetch" | "createTopics", answer: Uint8Array): void {
-  const code = errorOf(kind, answer);
-  if (code !== 0) throw new Error(`${kind} is answered with error ${code}`);
+/** Throws if the response has an error code. */
+export function assertSuccess(kind: "produce" | "fetch" | "createTopics", response: Uint8Array): void {
+  const code = errorCodeOf(kind, response);
+  if (code !== 0) throw new Error(`The ${kind} request failed with error code ${code}`);
 }
 
 function viewOf(bytes: Uint8Array): DataView {

@@ -1,10 +1,10 @@
-/** classic-level (LevelDB in C++, through Node-API): what the tree's workloads stand beside. */
+/** Helpers for classic-level (the C++ LevelDB through Node-API), the baseline of the LSM workloads. */
 import { rm } from "node:fs/promises";
 import { ClassicLevel } from "classic-level";
 import { PairFormat } from "./pairs.ts";
 
 export type LevelDatabase = ClassicLevel<Uint8Array, Uint8Array>;
-/** Its writes one by one are a call into C++ each: in batches it is at its best. */
+/** Each write is a call into C++, so classic-level performs best with batches. */
 export const LEVEL_BATCH = 1_000;
 
 export async function openLevel(
@@ -26,7 +26,7 @@ export async function removeLevel(database: LevelDatabase, path: string): Promis
   await rm(path, { recursive: true });
 }
 
-/** Puts the seed's pairs of these numbers, in batches. */
+/** Puts the key-value pairs numbered `numberAt(0)` to `numberAt(count - 1)`, in batches. */
 export async function fillLevel(
   database: LevelDatabase,
   count: number,

@@ -1,21 +1,20 @@
 import type { Clock } from "../src/platform/clock.ts";
 
-/** One client of a load: does one request after the other. */
+/** A load-generating client that has one request in flight at a time. */
 export interface LoadClient {
-  /** One request and its whole answer. Fails when the answer is an error. */
+  /** Sends one request and waits for the complete response. Rejects on an error response. */
   exchange(): Promise<void>;
   close(): void;
 }
 
-/** What a load has done. */
 export interface LoadResult {
   readonly requests: number;
   readonly perSecond: number;
 }
 
 /**
- * Closed loop: every client asks again as soon as it has its answer, until the time is over. Those that are under way at
- * the end are waited for, and counted with the time that they took.
+ * Runs a closed-loop load: each client sends its next request as soon as it has a response, until `durationMs` has
+ * elapsed. Requests that are still in flight then are awaited, and count toward both the total and the elapsed time.
  */
 export async function runLoad(clock: Clock, clients: readonly LoadClient[], durationMs: number): Promise<LoadResult> {
   const startMs = clock.monotonicMs();

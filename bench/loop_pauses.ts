@@ -1,4 +1,4 @@
-/** How long the event loop keeps a caller waiting: the time between two of its turns, again and again. */
+/** Measures event loop pauses by recording the time between consecutive iterations of the loop. */
 export class LoopPauses {
   readonly #pausesMs: number[] = [];
   #isOn = true;
@@ -20,7 +20,7 @@ export class LoopPauses {
     });
   }
 
-  /** The pause that so large a part of the time, from 0 to 1, lies in shorter ones, and the longest. */
+  /** Stops recording and returns the 99.9th percentile and the maximum of the pauses. */
   stop(): { readonly p999Ms: number; readonly maxMs: number } {
     this.#isOn = false;
     const sorted = this.#pausesMs.sort((left, right) => left - right);

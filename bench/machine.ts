@@ -1,15 +1,15 @@
-/** Where a figure comes from: without it a figure says nothing. */
+/** The environment in which a measurement was taken. */
 import { spawnSync } from "node:child_process";
 import { cpus } from "node:os";
 import process from "node:process";
 import { ROOT } from "./runtime.ts";
 
 export interface Machine {
-  /** `AMD EPYC, 2 cores, linux x64`. */
+  /** For example, `AMD EPYC, 2 cores, linux x64`. */
   readonly description: string;
-  /** The runtime and its version: `bun 1.4.5`. */
+  /** The runtime and its version, such as `bun 1.4.5`. */
   readonly runtime: string;
-  /** Short id of the commit, with `+` when the tree has changes; empty where there is no git. */
+  /** The short commit hash, followed by `+` if the working tree has changes. Empty if git is unavailable. */
   readonly commit: string;
 }
 
@@ -19,10 +19,10 @@ export function describeMachine(runtime: string): Machine {
   const description = `${model}, ${cores.length} ${
     cores.length === 1 ? "core" : "cores"
   }, ${process.platform} ${process.arch}`;
-  return { description, runtime, commit: commitOfTree() };
+  return { description, runtime, commit: currentCommit() };
 }
 
-function commitOfTree(): string {
+function currentCommit(): string {
   const git = (...args: string[]) => spawnSync("git", ["-C", ROOT, ...args], { encoding: "utf8" });
   const head = git("rev-parse", "--short", "HEAD");
   if (head.status !== 0) return "";

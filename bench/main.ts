@@ -1,25 +1,26 @@
 /**
  * `npm run bench -- [WORKLOAD…|all] [--smoke] [--runtime bun|deno] [--json] [--out FILE] [--table FILE]`
  *
- * Without a name it lists the workloads. A workload measures the broker, or a part of it, in turn with the *limit* that
- * stands in its way (the plain file, the bare socket, the handler that only parses), in the same run. What to look at is
- * the ratio: on a shared machine absolute times drift by more than what one looks for. A figure is the median of its
- * rounds, a ratio the median of the rounds' ratios; `value` / `besideValue` is near it, not equal to it.
+ * Without a workload name, lists the workloads. A workload alternates between measuring the broker (or one component)
+ * and a baseline, such as a plain file, a bare socket, a parse-only handler or another system. Rely on the ratio,
+ * because on a shared machine absolute times drift by more than the effects of interest. A value is the median of its
+ * rounds. A ratio is the median of the per-round ratios, so it can differ slightly from `value` / `besideValue`.
  *
- * - `--smoke`: a size that only shows that everything works; without a name, all workloads. Fails when something breaks,
- *   never because something is slow.
- * - `--json`: one line a figure, for programs: workload, figure, value, unit, beside, besideValue, ratio, runtime, commit.
+ * - `--smoke`: uses tiny sizes to check that the workloads run, and selects all workloads if none is named. A smoke run
+ *   fails on errors, never on slowness.
+ * - `--json`: prints one line of JSON per measurement, with the fields workload, figure, value, unit, beside (the
+ *   baseline's name), besideValue, ratio, runtime and commit.
  * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine and the date.
  * - `--table FILE`: merges such a file into `bench/results.jsonl`, where other workloads keep their results, and
  *   regenerates `bench/RESULTS.md` and `bench/charts/`. Pass `bench/results.jsonl` itself to regenerate them only.
  *
- * Files go to `.bench/` in the project, not to the system's temporary directory, which often is memory and syncs for
- * nothing; they are removed afterwards.
+ * Workloads write to `.bench/` in the project, and their files are removed afterwards. The system's temporary directory
+ * is not used because it is often in memory, where fsync costs nothing.
  */
 import { appendFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import process from "node:process";
 import { type BenchArguments, parseBenchArguments } from "./arguments.ts";
-import type { Figure } from "./measurement.ts";
+import type { Measurement } from "./measurement.ts";
 import { describeMachine, type Machine } from "./machine.ts";
 import { formatResults, recordResults } from "./page/results_file.ts";
 import { updateResultsPage } from "./page/results_page.ts";
@@ -28,12 +29,12 @@ import { currentPlatform, currentRuntime, ROOT } from "./runtime.ts";
 import type { BenchContext, Workload } from "./workload.ts";
 import { WORKLOADS } from "./workloads.ts";
 
-/** They run for minutes, or need a JVM: by name only. */
+/** These workloads take minutes or need external programs such as a JVM, so `all` excludes them. */
 const NOT_IN_ALL = [
   "soak",
   "many-topics",
   "kafka-tls",
-  "bucket",
+  "tiered-storage",
   "kafka-peer",
   "kafka-cluster",
   "nats-cluster",
@@ -44,11 +45,11 @@ const NOT_IN_ALL = [
 ];
 
 function list(): void {
-  console.log("Workloads (all: every one but those that take minutes or need Java; --smoke: all, tiny):\n");
+  console.log("Workloads (`all` skips those that take minutes or need Java; --smoke runs all at a tiny size):\n");
   for (const { name, summary } of WORKLOADS) console.log(`  ${name.padEnd(18)} ${summary}`);
 }
 
-async function runOne(workload: Workload, machine: Machine, isSmoke: boolean): Promise<Figure[]> {
+async function runWorkload(workload: Workload, machine: Machine, isSmoke: boolean): Promise<Measurement[]> {
   await mkdir(`${ROOT}.bench`, { recursive: true });
   const directory = await mkdtemp(`${ROOT}.bench/${workload.name}-`);
   const showsProgress = process.stderr.isTTY === true;
@@ -66,35 +67,35 @@ async function runOne(workload: Workload, machine: Machine, isSmoke: boolean): P
   }
 }
 
-async function runAll(wanted: BenchArguments): Promise<void> {
+async function runAll(options: BenchArguments): Promise<void> {
   const machine = describeMachine((await currentPlatform()).runtime);
-  const figures: Figure[] = [];
-  for (const workload of WORKLOADS.filter(({ name }) => wanted.workloads.includes(name))) {
-    const measured = await runOne(workload, machine, wanted.isSmoke);
-    // At this size nothing can be judged.
-    const found = wanted.isSmoke ? measured.map((figure) => ({ ...figure, target: "" })) : measured;
-    figures.push(...found);
+  const measurements: Measurement[] = [];
+  for (const workload of WORKLOADS.filter(({ name }) => options.workloads.includes(name))) {
+    const measured = await runWorkload(workload, machine, options.isSmoke);
+    // Targets are meaningless at smoke size.
+    const found = options.isSmoke ? measured.map((figure) => ({ ...figure, target: "" })) : measured;
+    measurements.push(...found);
     const results = found.map((figure) => resultOf(figure, machine));
-    if (wanted.isJson) { for (const result of results) console.log(jsonLine(result)); }
-    if (wanted.outPath !== null) {
-      await appendFile(wanted.outPath, formatResults(recordResults(results)));
+    if (options.isJson) { for (const result of results) console.log(jsonLine(result)); }
+    if (options.outPath !== null) {
+      await appendFile(options.outPath, formatResults(recordResults(results)));
     }
   }
-  if (wanted.isJson) return;
-  console.log(`${machine.description}; ${machine.runtime}; ${machine.commit}${wanted.isSmoke ? "; smoke" : ""}`);
-  console.log(textTable(figures));
+  if (options.isJson) return;
+  console.log(`${machine.description}; ${machine.runtime}; ${machine.commit}${options.isSmoke ? "; smoke" : ""}`);
+  console.log(textTable(measurements));
 }
 
 async function main(): Promise<number> {
   const names = WORKLOADS.map(({ name }) => name);
-  const wanted = parseBenchArguments(process.argv.slice(2), names, NOT_IN_ALL);
-  if ("fault" in wanted) {
-    console.error(wanted.fault);
+  const options = parseBenchArguments(process.argv.slice(2), names, NOT_IN_ALL);
+  if ("error" in options) {
+    console.error(options.error);
     return 2;
   }
-  if (wanted.tablePath !== null) await updateResultsPage(wanted.tablePath);
-  else if (wanted.workloads.length === 0) list();
-  else await runAll(wanted);
+  if (options.tablePath !== null) await updateResultsPage(options.tablePath);
+  else if (options.workloads.length === 0) list();
+  else await runAll(options);
   return 0;
 }
 

@@ -1,35 +1,37 @@
-/** One number that a workload found, and the limit that it stands beside. */
-export interface Figure {
+/** One value that a workload measured, and the baseline that it is compared with. */
+export interface Measurement {
   readonly workload: string;
-  /** Words with underscores, the unit last: `records_per_s`. */
+  /** The measurement's name in snake case, ending with the unit: `records_per_s`. */
   readonly figure: string;
   readonly value: number;
-  /** `1/s`, `MB/s`, `ms`, `ns`, `B`, `MB` (10^6 bytes), `x` for so many times, `%`, or nothing. */
+  /** `1/s`, `MB/s`, `ms`, `ns`, `B`, `MB` (10^6 bytes), `x` for a factor, `%`, or empty for a count. */
   readonly unit: string;
-  /** What was measured in turn with it, in the same run; null: it stands alone. */
+  /** The name of the baseline that was measured in the same run, or null if there is none. */
   readonly beside: string | null;
   readonly besideValue: number | null;
-  /** `value` / `besideValue`, as the median of the rounds' ratios: on a shared machine it holds still where times do not. */
+  /**
+   * The median of the per-round ratios of value to baseline. On a shared machine it is more stable than either value.
+   */
   readonly ratio: number | null;
-  /** The smallest and the largest ratio of a round. */
+  /** The lowest and highest per-round ratio. */
   readonly ratioRange: readonly [number, number] | null;
-  /** What the project asks of it, for people: `ratio ≥ 0.7`. */
+  /** The performance target and whether it was met, for display: `ratio ≥ 0.7: yes`. */
   readonly target: string;
 }
 
-/** A bound that a figure is held to. */
+/** A performance target for a measurement's value or ratio. */
 export interface Target {
   readonly of: "ratio" | "value";
   readonly atLeast?: number;
   readonly atMost?: number;
 }
 
-/** The bound as the table shows it, with the verdict. */
+/** Formats the target and whether it was met, for the results table. */
 export function judge(value: number, ratio: number | null, target: Target | null): string {
   if (target === null) return "";
   const judged = target.of === "ratio" ? ratio ?? NaN : value;
   const { atLeast, atMost } = target;
-  const holds = (atLeast === undefined || judged >= atLeast) && (atMost === undefined || judged <= atMost);
+  const isMet = (atLeast === undefined || judged >= atLeast) && (atMost === undefined || judged <= atMost);
   const bound = atLeast === undefined ? `≤ ${atMost}` : `≥ ${atLeast}`;
-  return `${target.of === "ratio" ? "ratio " : ""}${bound}: ${holds ? "yes" : "no"}`;
+  return `${target.of === "ratio" ? "ratio " : ""}${bound}: ${isMet ? "yes" : "no"}`;
 }

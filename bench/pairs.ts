@@ -1,10 +1,10 @@
-/** The seed's pairs: `key` and `value`, each with ten digits, formatted where they are used. */
+/** Key-value pairs for the LSM workloads: `key` and `value`, each followed by a ten-digit number. */
 
 const DIGITS = 10;
 export const KEY_BYTES = 13;
 export const VALUE_BYTES = 15;
 
-/** One buffer that is formatted again and again: whoever takes a pair copies it. */
+/** Formats pairs into two reusable buffers. A caller that keeps a key or value must copy it. */
 export class PairFormat {
   readonly key: Uint8Array = new TextEncoder().encode("key".padEnd(KEY_BYTES, "0"));
   readonly value: Uint8Array = new TextEncoder().encode("value".padEnd(VALUE_BYTES, "0"));
@@ -28,7 +28,7 @@ function format(bytes: Uint8Array, number: number): Uint8Array {
   return bytes;
 }
 
-/** The numbers below `count` in an order that jumps: each once. */
+/** Returns a deterministic random permutation of the integers from 0 to `count - 1`. */
 export function shuffledNumbers(count: number): Int32Array {
   const numbers = Int32Array.from({ length: count }, (_, at) => at);
   let state = 1;

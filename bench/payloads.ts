@@ -1,12 +1,12 @@
-/** What the workloads write: records whose bytes look like nothing in particular, the same in every run. */
+/** Generates the records that the workloads write. Their values are pseudo-random and identical in every run. */
 import { buildRecordBatch } from "../src/records/build_batch.ts";
 import type { RecordInput } from "../src/records/record.ts";
 import type { RecordBatch } from "../src/records/record_batch.ts";
 
-/** The timestamp of all records: runs are alike. */
+/** The timestamp of every record. It is fixed so that runs are reproducible. */
 export const RECORD_TIMESTAMP_MS = 1_760_000_000_000;
 
-/** Letters and digits; a value of theirs stands in JSON as it is. */
+/** Returns pseudo-random letters and digits, which need no escaping in JSON. */
 export function textValue(sizeBytes: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(sizeBytes);
   let state = (seed * 2_654_435_761) >>> 0 || 1;
@@ -18,7 +18,7 @@ export function textValue(sizeBytes: number, seed: number): Uint8Array {
   return bytes;
 }
 
-export function makeRecords(count: number, valueBytes: number): RecordInput[] {
+export function createRecords(count: number, valueBytes: number): RecordInput[] {
   return Array.from({ length: count }, (_, index) => ({
     key: null,
     value: textValue(valueBytes, index + 1),
@@ -26,15 +26,15 @@ export function makeRecords(count: number, valueBytes: number): RecordInput[] {
   }));
 }
 
-export function makeBatch(recordCount: number, valueBytes: number): RecordBatch {
-  return buildRecordBatch(makeRecords(recordCount, valueBytes), { nowMs: RECORD_TIMESTAMP_MS });
+export function createBatch(recordCount: number, valueBytes: number): RecordBatch {
+  return buildRecordBatch(createRecords(recordCount, valueBytes), { nowMs: RECORD_TIMESTAMP_MS });
 }
 
-/** One batch of exactly `sizeBytes`, with one record. */
-export function makeBatchOfSize(sizeBytes: number): RecordBatch {
+/** Creates a single-record batch of exactly `sizeBytes`. */
+export function createBatchOfSize(sizeBytes: number): RecordBatch {
   let valueBytes = sizeBytes - 75;
   while (true) {
-    const batch = makeBatch(1, valueBytes);
+    const batch = createBatch(1, valueBytes);
     if (batch.sizeBytes === sizeBytes) return batch;
     valueBytes += sizeBytes - batch.sizeBytes;
   }

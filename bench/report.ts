@@ -1,24 +1,24 @@
-/** Formats figures as lines of JSON or as a table for the terminal. */
-import type { Figure } from "./measurement.ts";
+/** Formats measurements as lines of JSON or as a table for the terminal. */
+import type { Measurement } from "./measurement.ts";
 import type { Machine } from "./machine.ts";
 
-/** A figure with where it comes from: a line of a results file. */
-export interface Result extends Figure {
+/** A measurement and the environment in which it was taken: one line of a results file. */
+export interface Result extends Measurement {
   readonly runtime: string;
   readonly commit: string;
   readonly machine: string;
 }
 
-export function resultOf(figure: Figure, machine: Machine): Result {
+export function resultOf(figure: Measurement, machine: Machine): Result {
   return { ...figure, runtime: machine.runtime, commit: machine.commit, machine: machine.description };
 }
 
-/** Four digits that count; more would only show the machine's mood. */
+/** Rounds to four significant digits. Further digits would only show noise. */
 export function rounded(value: number): number {
   return Number(value.toPrecision(4));
 }
 
-/** The members of a line, in their order. */
+/** Formats a result for `--json`, with the fields in a fixed order. */
 export function jsonLine(result: Result): string {
   const { workload, figure, value, unit, beside, besideValue, ratio, runtime, commit } = result;
   return JSON.stringify({
@@ -34,10 +34,20 @@ export function jsonLine(result: Result): string {
   });
 }
 
-const COLUMNS = ["workload", "figure", "value", "unit", "beside", "its value", "ratio", "rounds", "target"] as const;
-const RIGHT: ReadonlySet<string> = new Set(["value", "its value", "ratio"]);
+const COLUMNS = [
+  "workload",
+  "figure",
+  "value",
+  "unit",
+  "baseline",
+  "baseline value",
+  "ratio",
+  "rounds",
+  "target",
+] as const;
+const RIGHT: ReadonlySet<string> = new Set(["value", "baseline value", "ratio"]);
 
-function cells(figure: Figure): string[] {
+function cells(figure: Measurement): string[] {
   const { besideValue, ratio, ratioRange } = figure;
   return [
     figure.workload,
@@ -52,14 +62,14 @@ function cells(figure: Figure): string[] {
   ];
 }
 
-/** `41,000`, `8.317`: four digits, in groups of three. */
+/** Formats four significant digits with thousands separators, such as `41,000` or `8.317`. */
 function grouped(value: number): string {
   return rounded(value).toLocaleString("en-US", { maximumFractionDigits: 3 });
 }
 
-/** The heading and a row for each figure, columns as wide as their widest cell. */
-function alignedRows(figures: readonly string[][]): string[][] {
-  const rows = [[...COLUMNS], ...figures];
+/** Returns the header row and one row per measurement, with each column padded to its widest cell. */
+function alignedRows(measurements: readonly string[][]): string[][] {
+  const rows = [[...COLUMNS], ...measurements];
   const widths = COLUMNS.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
   return rows.map((row) =>
     row.map((cell, column) =>
@@ -68,6 +78,6 @@ function alignedRows(figures: readonly string[][]): string[][] {
   );
 }
 
-export function textTable(figures: readonly Figure[]): string {
-  return alignedRows(figures.map(cells)).map((row) => row.join("  ").trimEnd()).join("\n");
+export function textTable(measurements: readonly Measurement[]): string {
+  return alignedRows(measurements.map(cells)).map((row) => row.join("  ").trimEnd()).join("\n");
 }

@@ -1,49 +1,49 @@
 import { median } from "./statistics.ts";
 
-/** What rounds of two measurements in turn have shown. */
+/** The result of measuring a subject and a baseline in alternating rounds. */
 export interface Comparison {
-  /** Ours, the median of the rounds. */
+  /** The subject's median. */
   readonly value: number;
-  /** The limit, the median of the rounds. */
+  /** The baseline's median. */
   readonly besideValue: number;
-  /** The median of the rounds' own ratios. */
+  /** The median of the per-round ratios. */
   readonly ratio: number;
   readonly ratioRange: readonly [number, number];
 }
 
 /**
- * Takes each measurement in turn, `rounds` times; what each found, round by round. All of a round see the same machine,
- * whose speed drifts by more than what we look for. With more than one round, one goes ahead uncounted: the runtimes
- * compile what they run only after a while.
+ * Runs each measurement once per round and returns the results, indexed by measurement and then by round. Interleaving
+ * exposes all measurements to the same conditions, which matters because the machine's speed drifts by more than the
+ * effects of interest. If `rounds` is greater than 1, an uncounted warm-up round runs first to let the JIT compile.
  */
-export async function measureInTurn<Found>(
+export async function measureInterleaved<Result>(
   rounds: number,
-  measures: readonly (() => Promise<Found>)[],
-): Promise<Found[][]> {
+  measures: readonly (() => Promise<Result>)[],
+): Promise<Result[][]> {
   if (rounds > 1) { for (const measure of measures) await measure(); }
-  const found: Found[][] = measures.map(() => []);
+  const results: Result[][] = measures.map(() => []);
   for (let round = 0; round < rounds; round++) {
-    for (const [at, measure] of measures.entries()) found[at]!.push(await measure());
+    for (const [at, measure] of measures.entries()) results[at]!.push(await measure());
   }
-  return found;
+  return results;
 }
 
-/** Measures limit, ours, limit, ours, … `rounds` times; the ratios are taken inside a round. */
+/** Alternates between the baseline and the subject for `rounds` rounds. Ratios are computed within each round. */
 export async function compareInRounds(
   rounds: number,
-  limit: () => Promise<number>,
-  ours: () => Promise<number>,
+  baseline: () => Promise<number>,
+  subject: () => Promise<number>,
 ): Promise<Comparison> {
-  const [limits, values] = await measureInTurn(rounds, [limit, ours]);
-  return comparisonOf(limits!, values!);
+  const [baselines, values] = await measureInterleaved(rounds, [baseline, subject]);
+  return comparisonOf(baselines!, values!);
 }
 
-/** The same from measurements that were taken already, round by round. */
-export function comparisonOf(limits: readonly number[], values: readonly number[]): Comparison {
-  const ratios = values.map((value, round) => value / limits[round]!);
+/** Computes a comparison from existing per-round results. */
+export function comparisonOf(baselines: readonly number[], values: readonly number[]): Comparison {
+  const ratios = values.map((value, round) => value / baselines[round]!);
   return {
     value: median(values),
-    besideValue: median(limits),
+    besideValue: median(baselines),
     ratio: median(ratios),
     ratioRange: [Math.min(...ratios), Math.max(...ratios)],
   };

@@ -1,4 +1,4 @@
-/** The runtime that runs this process, and how to start another process with it. */
+/** Detects the current runtime and builds commands that start other processes on it. */
 import { fileURLToPath } from "node:url";
 import process from "node:process";
 import { memoryDisk } from "../adapters/memory/disk.ts";
@@ -7,19 +7,22 @@ import type { Platform } from "../src/platform/platform.ts";
 export const ROOT: string = fileURLToPath(new URL("../", import.meta.url));
 export const currentRuntime: "bun" | "deno" = "Deno" in globalThis ? "deno" : "bun";
 
-/** A module of this runtime's adapter. The specifier is computed, since its types are known to its own runtime only. */
+/**
+ * Imports a module of this runtime's adapter. The specifier is computed because the module type-checks only on its own
+ * runtime.
+ */
 export function loadAdapter(name: string): Promise<Record<string, unknown>> {
   return import(`../adapters/${currentRuntime}/${name}.ts`);
 }
 
-/** The platform of this runtime, over its files or over memory. */
+/** Returns this runtime's platform, with the real file system or an in-memory disk. */
 export async function currentPlatform(options: { readonly memory?: boolean } = {}): Promise<Platform> {
   const module = await loadAdapter("platform");
-  const makePlatform = module[`${currentRuntime}Platform`] as (options: object) => Platform;
-  return makePlatform(options.memory === true ? { disk: memoryDisk() } : {});
+  const createPlatform = module[`${currentRuntime}Platform`] as (options: object) => Platform;
+  return createPlatform(options.memory === true ? { disk: memoryDisk() } : {});
 }
 
-/** Program and arguments that run a file of the project on this runtime. */
+/** Returns the program and arguments that run a project file on this runtime. */
 export function commandFor(file: string, args: readonly string[]): readonly string[] {
   const run = currentRuntime === "bun" ? [] : ["run", "-A", "--no-check", "--config", `${ROOT}deno.json`];
   return [process.execPath, ...run, `${ROOT}${file}`, ...args];

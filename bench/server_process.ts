@@ -1,15 +1,15 @@
 /**
- * Servers under load run in a process of their own, on the same runtime: load generator and server do not share an event
- * loop, and with two cores each has one.
+ * Runs a server under test in a separate process on the same runtime. The load generator and the server then do not
+ * share an event loop, and on a two-core machine each has its own core.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { commandFor } from "./runtime.ts";
 
-/** Where a server listens; what it does not have is missing. */
+/** The ports on which a server listens. A port is absent if the server has no such listener. */
 export interface ServerAddresses {
   readonly binaryPort?: number;
-  /** Of an encrypted broker: a binary port without TLS. */
+  /** The additional plaintext port of a broker that uses TLS. */
   readonly plainPort?: number | undefined;
   readonly httpPort?: number;
 }
@@ -17,13 +17,15 @@ export interface ServerAddresses {
 export interface ServerProcess {
   readonly addresses: ServerAddresses;
   readonly processId: number;
-  /** Ends it in order: its standard input is closed, which is what the entries wait for. */
+  /** Shuts the server down cleanly by closing its standard input. */
   stop(): Promise<void>;
-  /** Ends it as a power switch would. */
+  /** Kills the server with SIGKILL. */
   kill(): Promise<void>;
 }
 
-/** Runs `bench/servers/<entry>.ts` with one JSON argument; resolves when it says where it listens. */
+/**
+ * Runs `bench/servers/<entry>.ts` with `options` as its JSON argument. Resolves once the server has printed its ports.
+ */
 export async function startServerProcess(entry: string, options: object): Promise<ServerProcess> {
   const [program, ...args] = commandFor(`bench/servers/${entry}.ts`, [JSON.stringify(options)]);
   const child = spawn(program!, args, { stdio: ["pipe", "pipe", "inherit"] });
@@ -52,18 +54,19 @@ function firstLine(child: ChildProcess, entry: string): Promise<string> {
       if (end >= 0) resolve(text.slice(0, end));
     });
     child.on("error", reject);
-    child.on("exit", (code) => reject(new Error(`The server ${entry} ended with ${code} before it listened`)));
+    child.on("exit", (code) => reject(new Error(`Server ${entry} exited with code ${code} before it was listening`)));
   });
 }
 
-/** Linux counts processor time in hundredths of a second, whatever its kernel's own tick is. */
+/** `/proc` reports CPU time in hundredths of a second, regardless of the kernel's tick rate. */
 const TICK_MS = 10;
 
-/** Milliseconds of processor time that a process has used, all its threads and the kernel's part; NaN outside Linux. */
-export async function processorMs(processId: number): Promise<number> {
+/** Returns the user and system CPU time of all threads of a process, in milliseconds. Returns NaN outside Linux. */
+export async function cpuTimeMs(processId: number): Promise<number> {
   try {
     const stat = await readFile(`/proc/${processId}/stat`, "utf8");
-    // The name, second, is in parentheses and may hold anything; user and system time are the 14th and the 15th.
+    // Field 2 is the command name in parentheses and may contain any character. Fields 14 and 15 are user and system
+    // time.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
   } catch {
@@ -71,7 +74,7 @@ export async function processorMs(processId: number): Promise<number> {
   }
 }
 
-/** Bytes of memory that a process holds (resident set size). */
+/** Returns the resident set size of a process, in bytes. */
 export async function residentBytes(processId: number): Promise<number> {
   try {
     const status = await readFile(`/proc/${processId}/status`, "utf8");

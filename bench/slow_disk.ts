@@ -1,8 +1,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Disk } from "../src/platform/disk.ts";
 
-/** Makes `disk` take only so much for each file of one topic. */
-export function slowDown(disk: Disk, topic: string, bytesPerSecond: number): void {
+/** Patches `disk` to limit the write rate of each file of `topic`. */
+export function throttleTopic(disk: Disk, topic: string, bytesPerSecond: number): void {
   const open = disk.open.bind(disk);
   disk.open = async (path, mode) => {
     const file = await open(path, mode);

@@ -1,4 +1,4 @@
-/** The middle of `values` by size; the mean of the two middle ones when their count is even. NaN for none. */
+/** Returns the median, which is the mean of the two middle values for an even count. Returns NaN for an empty array. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((left, right) => left - right);
   const middle = sorted.length >>> 1;

@@ -1,6 +1,6 @@
 import type { Disk, DiskFile } from "../src/platform/disk.ts";
 
-/** A disk that counts the syncs of its files. */
+/** Wraps a disk and counts file syncs. */
 export class SyncCounter {
   count = 0;
   readonly disk: Disk;
@@ -20,11 +20,14 @@ export class SyncCounter {
   }
 }
 
-/** What `own` does not have is the target's; its methods see the target, whose private members they need. */
-function delegate<Target extends object>(target: Target, own: Partial<Target>): Target {
+/**
+ * Returns a proxy that overrides members of `target`. Methods are bound to `target` because they access its private
+ * fields.
+ */
+function delegate<Target extends object>(target: Target, overrides: Partial<Target>): Target {
   return new Proxy(target, {
     get: (_, name) => {
-      const value: unknown = Reflect.get(Object.hasOwn(own, name) ? own : target, name);
+      const value: unknown = Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name);
       return typeof value === "function" ? value.bind(target) : value;
     },
   });

@@ -1,42 +1,42 @@
 import type { Platform } from "../src/platform/platform.ts";
-import { type Figure, judge, type Target } from "./measurement.ts";
+import { judge, type Measurement, type Target } from "./measurement.ts";
 import type { Comparison } from "./rounds.ts";
 
-/** What a workload is given to run with. */
+/** The environment in which a workload runs. */
 export interface BenchContext {
   readonly platform: Platform;
   readonly runtime: "bun" | "deno";
-  /** A size at which a run shows only that the workload works. */
+  /** Whether to use tiny sizes that only check that the workload runs. */
   readonly isSmoke: boolean;
-  /** Fresh, empty and on the disk that holds the project; the workload's own, removed after it. */
+  /** An empty directory for this workload, on the same disk as the project. It is removed afterwards. */
   readonly directory: string;
-  /** Says how far a long workload is; for people, on stderr. */
+  /** Reports the progress of a long workload on stderr. */
   readonly progress: (text: string) => void;
 }
 
-/** A named measurement. It fails only when something breaks, never because something is slow. */
+/** A named benchmark. It fails on errors, never because of a slow result. */
 export interface Workload {
   readonly name: string;
-  /** One line for the list. */
+  /** A one-line description for the list of workloads. */
   readonly summary: string;
-  run(context: BenchContext): Promise<Figure[]>;
+  run(context: BenchContext): Promise<Measurement[]>;
 }
 
-/** A figure from rounds beside a limit. */
-export function besideFigure(
+/** Creates a measurement from a comparison with a baseline. */
+export function withBaseline(
   named: { workload: string; figure: string; unit: string; beside: string; target?: Target },
   comparison: Comparison,
-): Figure {
+): Measurement {
   const { workload, figure, unit, beside, target = null } = named;
   return { workload, figure, unit, beside, ...comparison, target: judge(comparison.value, comparison.ratio, target) };
 }
 
-/** A figure that has no limit beside it. */
-export function loneFigure(
+/** Creates a measurement that has no baseline. */
+export function withoutBaseline(
   named: { workload: string; figure: string; unit: string; target?: Target },
   value: number,
-): Figure {
+): Measurement {
   const { workload, figure, unit, target = null } = named;
-  const alone = { beside: null, besideValue: null, ratio: null, ratioRange: null };
-  return { workload, figure, unit, value, ...alone, target: judge(value, null, target) };
+  const noBaseline = { beside: null, besideValue: null, ratio: null, ratioRange: null };
+  return { workload, figure, unit, value, ...noBaseline, target: judge(value, null, target) };
 }

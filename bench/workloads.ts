@@ -1,4 +1,4 @@
-import { bucket } from "./workloads/tiered_storage.ts";
+import { tieredStorage } from "./workloads/tiered_storage.ts";
 import { checksum } from "./workloads/checksum.ts";
 import { clusterPartitions } from "./workloads/cluster_partitions.ts";
 import { httpConsume } from "./workloads/http_consume.ts";
@@ -33,10 +33,10 @@ import { smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
 import { startUp } from "./workloads/startup.ts";
 import { tls } from "./workloads/tls.ts";
-import { treeLog } from "./workloads/lsm_log.ts";
+import { lsmLog } from "./workloads/lsm_log.ts";
 import type { Workload } from "./workload.ts";
 
-/** All of them, in the order in which they are listed and run. */
+/** All workloads, in the order in which they are listed and run. */
 export const WORKLOADS: readonly Workload[] = [
   checksum,
   logAppend,
@@ -57,7 +57,7 @@ export const WORKLOADS: readonly Workload[] = [
   lsmReadAmplification,
   lsmFillLarge,
   raftCore,
-  treeLog,
+  lsmLog,
   manyPartitions,
   manyTopics,
   nativeProduce,
@@ -70,7 +70,7 @@ export const WORKLOADS: readonly Workload[] = [
   overloadReaders,
   overloadBurst,
   startUp,
-  bucket,
+  tieredStorage,
   kafkaPeer,
   kafkaTls,
   kafkaCluster,

@@ -1,4 +1,6 @@
-/** Kafka messages read by code that a person wrote for one version: what the schemas' readers are held against. */
+/**
+ * Hand-written decoders for one version each of three Kafka messages. They are the baseline for the schema decoders.
+ */
 import { formatUuid } from "../../src/base/ids.ts";
 import { ByteReader } from "../../src/bytes/byte_reader.ts";
 
@@ -52,7 +54,7 @@ export function readProduceRequestV9(bytes: Uint8Array) {
     return { name, partitionData };
   });
   skipTags(reader);
-  return { fault: reader.error, transactionalId, acks, timeoutMs, topicData };
+  return { error: reader.error, transactionalId, acks, timeoutMs, topicData };
 }
 
 export function readFetchRequestV13(bytes: Uint8Array) {
@@ -89,9 +91,9 @@ export function readFetchRequestV13(bytes: Uint8Array) {
   });
   const rackId = compactString(reader);
   skipTags(reader);
-  const { error: fault } = reader;
+  const { error } = reader;
   const head = { replicaId, maxWaitMs, minBytes, maxBytes, isolationLevel, sessionId, sessionEpoch };
-  return { fault, ...head, topics, forgotten, rackId };
+  return { error, ...head, topics, forgotten, rackId };
 }
 
 export function readMetadataResponseV9(bytes: Uint8Array) {
@@ -130,6 +132,6 @@ export function readMetadataResponseV9(bytes: Uint8Array) {
   });
   const clusterAuthorizedOperations = reader.int32();
   skipTags(reader);
-  const { error: fault } = reader;
-  return { fault, throttleTimeMs, brokers, clusterId, controllerId, topics, clusterAuthorizedOperations };
+  const { error } = reader;
+  return { error, throttleTimeMs, brokers, clusterId, controllerId, topics, clusterAuthorizedOperations };
 }

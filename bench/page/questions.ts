@@ -165,11 +165,11 @@ export const QUESTIONS: readonly Question[] = [
       The first two append and read 64 KB batches without waiting for an fsync. The last two write one record to every
       partition and wait until all of them are synced.`,
     cases: [
-      ...cases("tree-log", ENGINES, MEGABYTES_PER_SECOND, {
+      ...cases("lsm-log", ENGINES, MEGABYTES_PER_SECOND, {
         appended_mb_per_s: "Append to 1 partition",
         read_mb_per_s: "Read 1 partition",
       }),
-      ...cases("tree-log", ENGINES, RECORDS, { synced_batches_per_s: "Synced 1 KB writes to 100 partitions" }),
+      ...cases("lsm-log", ENGINES, RECORDS, { synced_batches_per_s: "Synced 1 KB writes to 100 partitions" }),
       ...cases("many-partitions", ENGINES, RECORDS, {
         records_into_1000_partitions_per_s: "Synced 200 B writes to 1,000 partitions",
       }),
@@ -177,8 +177,8 @@ export const QUESTIONS: readonly Question[] = [
     hasSharedScale: false,
     notes: (valueOf) =>
       `All partitions in the LSM engine share one write-ahead log. Writing to 1,000 partitions took an average of
-      ${valueOf("many-partitions", "fsyncs_a_round_lsm")} fsyncs there and
-      ${valueOf("many-partitions", "fsyncs_a_round_log")} with segments. In exchange, the LSM engine rewrites records
+      ${valueOf("many-partitions", "fsyncs_per_round_lsm")} fsyncs there and
+      ${valueOf("many-partitions", "fsyncs_per_round_log")} with segments. In exchange, the LSM engine rewrites records
       during compaction. Use segments (the default) for a few busy partitions, and \`storage.engine=lsm\` for many
       partitions that each receive little data.`,
   },

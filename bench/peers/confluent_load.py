@@ -1,12 +1,12 @@
-"""Load from confluent-kafka-python (librdkafka), the same for every broker: confluent_load.py HOST:PORT JSON.
+"""Generates load with confluent-kafka-python (librdkafka). Usage: confluent_load.py HOST:PORT JSON
 
-JSON is one of, with the answer as one line of JSON:
-  {"do": "create", "topic", "partitions", "config", "replicas"}  {}: replicas may be left out
+JSON is one of the commands on the left. The result on the right is printed as one line of JSON:
+  {"do": "create", "topic", "partitions", "config", "replicas"}  {}: "replicas" is optional
   {"do": "delete", "topic"}                                      {}
-  {"do": "produce", "topic", "bytes", "seconds"}                 {"records", "seconds"}: acknowledged by all
+  {"do": "produce", "topic", "bytes", "seconds"}                 {"records", "seconds"}: with acks=all
   {"do": "consume", "topic", "partitions", "records"}            {"records", "bytes", "seconds"}
   {"do": "latency", "topic", "rate", "seconds"}                  {"p50", "p99", "records"}: ms from send to poll
-Each may have "client": more settings of librdkafka.
+Each command also accepts "client", an object with additional librdkafka settings.
 """
 
 import json
@@ -71,7 +71,7 @@ def produce(topic, bytes, seconds):
         producer.poll(0)
     left = producer.flush(WAIT_S_MAX)
     if left or failures:
-        raise RuntimeError(f"{left} not delivered, {failures[:1]}")
+        raise RuntimeError(f"{left} records were not delivered; first error: {failures[:1]}")
     return {"records": count, "seconds": time.monotonic() - start}
 
 
@@ -90,7 +90,7 @@ def consume(topic, partitions, records):
     seconds = time.monotonic() - start
     consumer.close()
     if count < records:
-        raise RuntimeError(f"{count} of {records} records")
+        raise RuntimeError(f"Consumed only {count} of {records} records")
     return {"records": count, "bytes": size, "seconds": seconds}
 
 
@@ -102,7 +102,7 @@ def latency(topic, rate, seconds):
 
     def read():
         while len(found) < total:
-            # One by one: a batch would wait until it is full.
+            # Poll single messages, because consume() would wait for a full batch.
             message = consumer.poll(1.0)
             if message is not None:
                 found.append(time.monotonic_ns() - struct.unpack_from(">q", message.value())[0])
@@ -120,10 +120,10 @@ def latency(topic, rate, seconds):
         producer.poll(0)
     producer.flush(WAIT_S_MAX)
     reader.join(WAIT_S_MAX)
-    # The first second pays for connections and compilers.
+    # Discard the first second, which includes connection setup and JIT warm-up.
     counted = sorted(found[rate:])
     if len(found) < total:
-        raise RuntimeError(f"{len(found)} of {total} records")
+        raise RuntimeError(f"Consumed only {len(found)} of {total} records")
     at = lambda share: counted[min(len(counted) - 1, int(len(counted) * share))] / 1e6
     return {"p50": at(0.5), "p99": at(0.99), "records": len(counted)}
 

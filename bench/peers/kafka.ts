@@ -1,12 +1,12 @@
 /**
- * Real Apache Kafka (KRaft, one process that is broker and controller) on loopback, to compare with. Needs Java 17 and
- * Maven; the jars come once from Maven's repository into a folder that the caller chooses.
+ * Runs Apache Kafka on loopback for comparison, in KRaft mode with each process acting as both broker and controller.
+ * Requires Java 17 and Maven. The jars are downloaded once into a cache directory.
  *
- *   bun bench/peers/kafka.ts run [key=value…]        starts it, prints its address, runs until it is interrupted
- *   bun bench/peers/kafka.ts tool CLASS [argument…]  runs one of Kafka's own tools, for example
+ *   bun bench/peers/kafka.ts run [key=value…]        starts Kafka, prints its address and runs until interrupted
+ *   bun bench/peers/kafka.ts tool CLASS [argument…]  runs one of Kafka's tools, for example
  *                                                    org.apache.kafka.tools.TopicCommand --bootstrap-server … --list
  *
- * `SENTINEL_INTEROP_CACHE` is the folder, default `.interop`. Pairs override server.properties.
+ * `SENTINEL_INTEROP_CACHE` sets the cache directory (default `.interop`). `key=value` pairs override server.properties.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { openSync, readFileSync, writeFileSync } from "node:fs";
@@ -25,15 +25,17 @@ export interface RunningKafka extends AsyncDisposable {
   readonly host: string;
   readonly port: number;
   readonly libraries: string;
-  /** Where its log segments are. */
+  /** The directory of the log segments (`log.dirs`). */
   readonly dataPath: string;
   readonly processId: number;
-  /** From the start of the process, over a formatted folder, to its first answer. */
+  /** The time from launching the process, with its storage already formatted, to its first response. */
   readonly startMs: number;
   stop(): Promise<void>;
 }
 
-/** Starts Kafka on free ports over a new folder, which goes with it. `overrides` are lines of server.properties. */
+/**
+ * Starts Kafka on free ports in a new directory, which `stop` removes. `overrides` are entries of server.properties.
+ */
 export async function startKafka(
   cache: string,
   overrides: Readonly<Record<string, string>> = {},
@@ -43,7 +45,7 @@ export async function startKafka(
   return kafka!;
 }
 
-/** The same with several processes that are one cluster; each is to be stopped. */
+/** Like `startKafka`, but starts a cluster of `count` processes. The caller must stop each of them. */
 export async function startKafkaCluster(
   cache: string,
   count: number,
@@ -54,7 +56,7 @@ export async function startKafkaCluster(
   const nodes: KafkaNode[] = [];
   for (let id = 1; id <= count; id++) nodes.push({ id, port: await freePort(), controllerPort: await freePort() });
   const starts = await Promise.allSettled(
-    nodes.map((node) => startNode(libraries, overridden(propertiesOf(node, nodes), overrides), node, parentFolder)),
+    nodes.map((node) => startNode(libraries, withOverrides(propertiesOf(node, nodes), overrides), node, parentFolder)),
   );
   const running = starts.flatMap((start) => start.status === "fulfilled" ? [start.value] : []);
   const failed = starts.find((start) => start.status === "rejected");
@@ -63,8 +65,11 @@ export async function startKafkaCluster(
   throw failed.reason;
 }
 
-/** `listeners` come beside those that it needs to run. */
-function overridden(own: Record<string, string>, overrides: Readonly<Record<string, string>>): Record<string, string> {
+/** Applies the overrides. `listeners` is appended to the listeners that the node needs, instead of replacing them. */
+function withOverrides(
+  own: Record<string, string>,
+  overrides: Readonly<Record<string, string>>,
+): Record<string, string> {
   const { listeners, ...others } = overrides;
   const added = listeners === undefined ? [] : ["listeners", "advertised.listeners"];
   return { ...own, ...Object.fromEntries(added.map((key) => [key, `${own[key]},${listeners}`])), ...others };
@@ -94,18 +99,18 @@ async function startNode(
     { encoding: "utf8" },
   );
   if (formatted.error !== undefined) throw new KafkaUnavailable(`java: ${formatted.error.message}`);
-  if (formatted.status !== 0) throw new Error(`Kafka's folder could not be formatted: ${formatted.stderr}`);
+  if (formatted.status !== 0) throw new Error(`Cannot format Kafka's storage directory: ${formatted.stderr}`);
   const log = openSync(join(folder, "server.log"), "w");
   const startedMs = performance.now();
   const child = spawn("java", ["-Xms512m", "-Xmx1g", ...classPath, "kafka.Kafka", properties], {
     stdio: ["ignore", log, log],
   });
   const stop = async (): Promise<void> => {
-    await end(child);
+    await terminate(child);
     await rm(folder, { recursive: true, force: true });
   };
   try {
-    await answering(port, child, join(folder, "server.log"));
+    await waitUntilReady(port, child, join(folder, "server.log"));
   } catch (thrown) {
     await stop();
     throw thrown;
@@ -147,19 +152,19 @@ export function freePort(): Promise<number> {
   });
 }
 
-/** Waits until a request for its API versions is answered without an error. */
-async function answering(port: number, child: ChildProcess, logPath: string): Promise<void> {
+/** Waits until an ApiVersions request succeeds. */
+async function waitUntilReady(port: number, child: ChildProcess, logPath: string): Promise<void> {
   const deadline = Date.now() + START_MS_MAX;
-  while (!await answers(port)) {
+  while (!await isReady(port)) {
     if (child.exitCode !== null || Date.now() > deadline) {
       const tail = readFileSync(logPath, "utf8").trim().split("\n").slice(-5).join("\n");
-      throw new Error(`Kafka ${child.exitCode === null ? "does not answer" : "ended"}:\n${tail}`);
+      throw new Error(`Kafka ${child.exitCode === null ? "did not become ready in time" : "exited"}:\n${tail}`);
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
 
-function answers(port: number): Promise<boolean> {
+function isReady(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createConnection({ host: "127.0.0.1", port, timeout: 1_000 });
     const settle = (ok: boolean): void => {
@@ -175,12 +180,12 @@ function answers(port: number): Promise<boolean> {
   });
 }
 
-async function end(child: ChildProcess): Promise<void> {
+async function terminate(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise<void>((resolve) => child.once("exit", () => resolve()));
+  const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   child.kill("SIGTERM");
   const timer = setTimeout(() => child.kill("SIGKILL"), STOP_MS_MAX);
-  await ended;
+  await exited;
   clearTimeout(timer);
 }
 

@@ -1,4 +1,4 @@
-/** Apache Kafka's jars: they come once from Maven's repository, into a folder that the caller chooses. */
+/** Downloads Apache Kafka's jars from the Maven repository and caches them in a directory that the caller chooses. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -7,13 +7,13 @@ import { fileURLToPath } from "node:url";
 const POM = fileURLToPath(new URL("./kafka.pom.xml", import.meta.url));
 const FETCH_MS_MAX = 300_000;
 
-/** Why Kafka cannot be run on this host: Java or Maven is missing, or the jars cannot be had. */
+/** Thrown if Kafka cannot run on this host because Java or Maven is missing or the jars cannot be downloaded. */
 export class KafkaUnavailable extends Error {
   name = "KafkaUnavailable";
 }
 
 /**
- * The folder with the jars, below `cache`.
+ * Returns the folder under `cache` that holds Kafka's jars, and downloads them if necessary.
  * @param {string} cache
  * @returns {string}
  */
@@ -22,7 +22,7 @@ export function kafkaLibraries(cache) {
 }
 
 /**
- * Downloads the dependencies of a POM file into the folder `name` below `cache`, unless it exists. Returns that folder.
+ * Downloads the dependencies of a POM file into the folder `name` under `cache`, unless it exists. Returns that folder.
  * @param {string} cache
  * @param {string} name
  * @param {string} pom

@@ -1,10 +1,11 @@
 /*
- * A load generator that costs little more than its system calls, for any protocol on loopback.
+ * A protocol-independent load generator for loopback that has almost no overhead beyond its system calls.
  *
  *   repeat_request PORT CONNECTIONS IN_FLIGHT MILLISECONDS REQUEST_HEX MARK_HEX
  *
- * Each connection keeps IN_FLIGHT copies of the request under way. MARK is at most 8 bytes that stand once in a good
- * answer and never in a bad one. Prints the number of answers and the milliseconds that they took.
+ * Each connection keeps IN_FLIGHT copies of the request in flight. MARK is a sequence of at most 8 bytes that occurs
+ * exactly once in a successful response and never in an error response. Prints the number of responses and the elapsed
+ * milliseconds.
  */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
@@ -16,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-static void require(int holds, const char *fault) {
-  if (holds) return;
-  fprintf(stderr, "%s\n", fault);
+static void require(int condition, const char *message) {
+  if (condition) return;
+  fprintf(stderr, "%s\n", message);
   exit(1);
 }
 
@@ -42,31 +43,31 @@ int main(int count, char **args) {
   double start_ms = now_ms(), end_ms = start_ms + atoi(args[4]);
   for (int at = 0; at < connections; at++) {
     int fd = socket(AF_INET, SOCK_STREAM, 0);
-    require(connect(fd, (struct sockaddr *)&address, sizeof address) == 0, "The server refuses the connection");
+    require(connect(fd, (struct sockaddr *)&address, sizeof address) == 0, "Cannot connect to the server");
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     require(write(fd, requests, size * in_flight) == size * in_flight, "A write failed");
     sockets[at] = (struct pollfd){.fd = fd, .events = POLLIN};
     last_bytes[at] = 0;
   }
 
-  long sent = connections * in_flight, answered = 0;
-  while (answered < sent) {
-    require(poll(sockets, connections, 60000) > 0, "Some requests got no good answer within 60 s");
-    int goes_on = now_ms() < end_ms;
+  long sent = connections * in_flight, completed = 0;
+  while (completed < sent) {
+    require(poll(sockets, connections, 60000) > 0, "Some requests received no successful response within 60 s");
+    int is_running = now_ms() < end_ms;
     for (int at = 0; at < connections; at++) {
       if (sockets[at].revents == 0) continue;
-      int bytes = read(sockets[at].fd, received, sizeof received), answers = 0;
+      int bytes = read(sockets[at].fd, received, sizeof received), responses = 0;
       require(bytes > 0, "The server closed the connection");
       for (int index = 0; index < bytes; index++) {
         last_bytes[at] = last_bytes[at] << 8 | received[index];
-        answers += (last_bytes[at] & mask) == mark;
+        responses += (last_bytes[at] & mask) == mark;
       }
-      require(answers <= in_flight, "The mark stands more than once in an answer");
-      answered += answers;
-      if (!goes_on || answers == 0) continue;
-      require(write(sockets[at].fd, requests, size * answers) == size * answers, "A write failed");
-      sent += answers;
+      require(responses <= in_flight, "MARK occurs more than once in a response");
+      completed += responses;
+      if (!is_running || responses == 0) continue;
+      require(write(sockets[at].fd, requests, size * responses) == size * responses, "A write failed");
+      sent += responses;
     }
   }
-  printf("%ld %f\n", answered, now_ms() - start_ms);
+  printf("%ld %f\n", completed, now_ms() - start_ms);
 }

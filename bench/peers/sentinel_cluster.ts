@@ -1,4 +1,4 @@
-/** Nodes of one cluster of ours, each a process as `sentinel --cluster` starts it. */
+/** Runs a Sentinel cluster with one `sentinel serve --cluster` process per node. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { freeClusterPorts } from "../../test/cluster/free_ports.ts";
@@ -43,24 +43,24 @@ export class ClusterProcess {
     await this.#exited;
   }
 
-  /** Begins to start it again. */
+  /** Restarts a stopped node without waiting for it to become ready. */
   start(): void {
     rmSync(this.#readyFile, { force: true });
     this.#child = this.#spawn();
   }
 }
 
-/** Resolves when all are ready. */
+/** Starts `count` nodes and waits until all of them are ready. */
 export async function startCluster(context: BenchContext, count: number): Promise<ClusterProcess[]> {
   const ports = await freeClusterPorts(context.platform.network, count);
   const cluster = ports.map((port) => `127.0.0.1:${port}`).join(",");
   const nodes = ports.map((port) => new ClusterProcess(port, cluster, context.directory));
-  await whenAllReady(context, nodes);
+  await waitUntilAllReady(context, nodes);
   return nodes;
 }
 
-/** Ends them where they do not become ready. */
-export async function whenAllReady({ platform }: BenchContext, nodes: readonly ClusterProcess[]): Promise<void> {
+/** Waits until all nodes are ready. On timeout, stops them and throws. */
+export async function waitUntilAllReady({ platform }: BenchContext, nodes: readonly ClusterProcess[]): Promise<void> {
   const startedMs = platform.clock.monotonicMs();
   while (!nodes.every(({ isReady }) => isReady)) {
     if (platform.clock.monotonicMs() - startedMs > START_MS_MAX) {

@@ -1,30 +1,30 @@
-/** The broker, as `sentinel serve` starts it, over a fresh data directory. */
+/** Runs the broker in the same way as `sentinel serve`, on the given data directory. */
 import process from "node:process";
 import { startServer } from "../../src/server/server.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { certificatePath } from "../../test/certificates/certificates.ts";
 import { currentPlatform } from "../runtime.ts";
-import { slowDown } from "../slow_disk.ts";
+import { throttleTopic } from "../slow_disk.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
 interface BrokerEntryOptions {
   readonly dataPath: string;
-  /** Speak TLS, with the certificate of the tests. */
+  /** Enables TLS with the test certificate. */
   readonly isEncrypted?: boolean;
-  /** Warnings are expected. */
+  /** Suppresses warnings, for workloads that expect them. */
   readonly isQuiet?: boolean;
-  /** A topic whose files take only so much. */
+  /** Throttles writes to one topic's files. */
   readonly slow?: { readonly topic: string; readonly bytesPerSecond: number };
-  /** Delete this often what lies more than `KEPT_RECORDS` before the end of every partition. */
+  /** The interval at which all but the last `KEPT_RECORDS` records of each partition are deleted. */
   readonly trimEveryMs?: number;
 }
 
-/** More than a soak's consumer may be behind. */
+/** Exceeds the maximum consumer lag of the `soak` workload. */
 const KEPT_RECORDS = 400_000;
 
 const { dataPath, isEncrypted, isQuiet, slow, trimEveryMs } = entryOptions<BrokerEntryOptions>();
 const platform = await currentPlatform();
-if (slow !== undefined) slowDown(platform.disk, slow.topic, slow.bytesPerSecond);
+if (slow !== undefined) throttleTopic(platform.disk, slow.topic, slow.bytesPerSecond);
 const tls = isEncrypted === true
   ? {
     tlsCert: certificatePath("server.pem"),

@@ -1,6 +1,6 @@
 /**
- * What a server of native frames costs that does nothing with them: it finds each frame in the stream and answers it,
- * with the frame itself (`echo`), or with the bytes of a file that were the broker's answer.
+ * A baseline server for the native protocol that only splits the stream into frames. It replies to each frame with the
+ * frame itself (echo), or with a recorded broker reply that it loads from a file.
  */
 import { readFile } from "node:fs/promises";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -12,7 +12,7 @@ import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 const { replyPath } = entryOptions<{ readonly replyPath: string | null }>();
 const reply = replyPath === null ? null : new Uint8Array(await readFile(replyPath));
 
-/** A whole frame as its answer: the length that the decoder took off, and the body. */
+/** Rebuilds a frame by restoring the length prefix that the decoder removed. */
 function echo(body: Uint8Array): Uint8Array[] {
   const length = new Uint8Array(4);
   new DataView(length.buffer).setUint32(0, body.length);
@@ -49,7 +49,7 @@ async function serve(connection: Connection): Promise<void> {
 
 const { network } = await currentPlatform();
 const listener = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
-  // A load generator that is done cuts its connections.
+  // The load generator closes its connections abruptly when it has finished.
   serve(connection).catch(() => connection.close());
 });
 await serveUntilInputEnds({ binaryPort: listener.address.port }, () => listener.close());

@@ -1,6 +1,6 @@
 /**
- * What HTTP costs a handler that does nothing: a Hono app on the same server port as the broker's, which parses the body,
- * checks it and answers as many bytes as the broker does; or which answers bytes that lie ready.
+ * A baseline HTTP server: a Hono app on the same `HttpServer` adapter as the broker. Its POST routes parse and validate
+ * the body, and its GET route does no work. All routes return a recorded broker response.
  */
 import { readFile } from "node:fs/promises";
 import { Hono } from "hono";
@@ -13,12 +13,12 @@ import { HTTP_LIMITS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
-const { answerPath } = entryOptions<{ readonly answerPath: string }>();
-const answer = new Uint8Array(await readFile(answerPath));
+const { responsePath } = entryOptions<{ readonly responsePath: string }>();
+const response = new Uint8Array(await readFile(responsePath));
 const app = new Hono<{ Bindings: RequestContext }>();
 
 const bytes = z.instanceof(Uint8Array);
-/** The shape of `produceBodySchema`'s envelope, in CBOR's types. */
+/** The equivalent of `produceBodySchema` with CBOR's types. */
 const cborBodySchema = z.strictObject({
   records: z.array(z.object({
     key: bytes.nullable().optional(),
@@ -29,20 +29,20 @@ const cborBodySchema = z.strictObject({
   })).min(1),
 });
 
-// As an application does it: the whole body against its schema.
+// Validate the entire body against its schema, as a typical application would.
 app.post("/json", async (c) => {
   produceBodySchema.parse(JSON.parse(new TextDecoder().decode(await c.env.readBody())));
-  return new Response(answer, { headers: { "content-type": "application/json" } });
+  return new Response(response, { headers: { "content-type": "application/json" } });
 });
 
 app.post("/cbor", async (c) => {
   const decoded = decodeCbor(await c.env.readBody(), { depthMax: LIMITS.bodyDepthMax });
   if ("error" in decoded) throw new Error(decoded.error);
   cborBodySchema.parse(decoded.value);
-  return new Response(answer, { headers: { "content-type": "application/cbor" } });
+  return new Response(response, { headers: { "content-type": "application/cbor" } });
 });
 
-app.get("/ready-made", () => new Response(answer, { headers: { "content-type": "application/cbor" } }));
+app.get("/recorded", () => new Response(response, { headers: { "content-type": "application/cbor" } }));
 
 const { httpServer } = await currentPlatform();
 const listener = await httpServer.listen(

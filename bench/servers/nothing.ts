@@ -1,2 +1,2 @@
-/** A program that only starts: what a start costs the runtime itself. */
+/** An empty program, used to measure the startup time of the runtime itself. */
 export {};

@@ -1,13 +1,13 @@
-/** What all server entries do around their server: tell where it listens, and end when standard input does. */
+/** Helpers for the server entry points, which print their ports and exit when standard input closes. */
 import process from "node:process";
 import type { ServerAddresses } from "../server_process.ts";
 
-/** The entry's one argument. */
+/** Parses the entry point's JSON argument. */
 export function entryOptions<Options>(): Options {
   return JSON.parse(process.argv[2] ?? "{}") as Options;
 }
 
-/** Prints the addresses, waits for the end of standard input, stops the server and the process. */
+/** Prints the addresses and waits for standard input to close. Then stops the server and exits. */
 export async function serveUntilInputEnds(addresses: ServerAddresses, stop: () => Promise<void>): Promise<void> {
   const ended = new Promise<void>((resolve) => {
     process.stdin.on("end", () => resolve());

@@ -1,6 +1,6 @@
 /**
- * The least that a durable server does on this runtime: it writes what comes to one file, syncs once for all that wait, and
- * answers bytes that lie ready. It parses nothing and checks nothing.
+ * A minimal durable server, which shows the best result that this runtime allows. It appends requests to one file,
+ * syncs once for all waiting requests, and sends a fixed response. It does not parse or validate anything.
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Connection } from "../../src/platform/network.ts";
@@ -8,8 +8,8 @@ import { HTTP_LIMITS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
-const options = entryOptions<{ readonly path: string; readonly requestBytes: number; readonly answer: number[] }>();
-const answer = Uint8Array.from(options.answer);
+const options = entryOptions<{ readonly path: string; readonly requestBytes: number; readonly response: number[] }>();
+const response = Uint8Array.from(options.response);
 const { disk, network, httpServer } = await currentPlatform();
 const file = await disk.open(options.path, "write");
 const waiting: Uint8Array[] = [];
@@ -30,7 +30,7 @@ async function serve(connection: Connection): Promise<void> {
   for (let chunk = await connection.read(); chunk !== null; chunk = await connection.read()) {
     await store(chunk);
     bytes += chunk.length;
-    await connection.write(Array(Math.floor(bytes / options.requestBytes)).fill(answer));
+    await connection.write(Array(Math.floor(bytes / options.requestBytes)).fill(response));
     bytes %= options.requestBytes;
   }
 }

@@ -1,12 +1,13 @@
 /**
- * `http-produce`: records over HTTP to the disk, beside a Hono handler on the same server which only parses the body and
- * answers as many bytes. Two shapes: many callers with one record each, few callers with full batches.
+ * `http-produce`: produces durably over HTTP. The baseline is a Hono handler on the same HTTP server that only parses
+ * the body and returns a response of the same size. There are two load shapes: many clients with one record per
+ * request, and a few clients with full batches.
  */
 import { writeFile } from "node:fs/promises";
 import { encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import { compareServers } from "../compare_servers.ts";
-import type { Figure } from "../measurement.ts";
-import { askOnce, HttpLoadClient, httpRequest } from "../http_client.ts";
+import type { Measurement } from "../measurement.ts";
+import { HttpLoadClient, httpRequest, sendHttpRequest } from "../http_client.ts";
 import { textValue } from "../payloads.ts";
 import { type ServerProcess, startServerProcess } from "../server_process.ts";
 import type { BenchContext, Workload } from "../workload.ts";
@@ -28,17 +29,16 @@ const SHAPES: readonly Shape[] = [
 
 export const httpProduce: Workload = {
   name: "http-produce",
-  summary:
-    "256 callers x 1 record of 1 KB in JSON, and batches of 1,000 in CBOR, each synced; beside a parse-only handler",
+  summary: "single 1 KB JSON records and CBOR batches of 1,000 with fsync, compared with a parse-only handler",
   async run(context) {
     const broker = await startServerProcess("broker", { dataPath: `${context.directory}/data` });
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     try {
-      for (const shape of SHAPES) figures.push(...await runShape(context, shape, broker));
+      for (const shape of SHAPES) measurements.push(...await runShape(context, shape, broker));
     } finally {
       await broker.stop();
     }
-    return figures;
+    return measurements;
   },
 };
 
@@ -52,23 +52,23 @@ function body({ type, records }: Shape): Uint8Array {
   });
 }
 
-async function runShape(context: BenchContext, shape: Shape, broker: ServerProcess): Promise<Figure[]> {
+async function runShape(context: BenchContext, shape: Shape, broker: ServerProcess): Promise<Measurement[]> {
   const { network } = context.platform;
   const { prefix, connections, records, type, ratioMin } = shape;
   const port = broker.addresses.httpPort!;
   const headers = { "content-type": `application/${type}`, accept: `application/${type}` };
   const bytes = body(shape);
   const ours = httpRequest("POST", `/v1/topics/bench-${type}/records`, headers, bytes);
-  const answerPath = `${context.directory}/answer-${type}`;
-  await writeFile(answerPath, await askOnce(network, port, ours));
-  const handler = await startServerProcess("http_handler", { answerPath });
-  const limit = httpRequest("POST", `/${type}`, headers, bytes);
+  const responsePath = `${context.directory}/response-${type}`;
+  await writeFile(responsePath, await sendHttpRequest(network, port, ours));
+  const handler = await startServerProcess("http_handler", { responsePath });
+  const baseline = httpRequest("POST", `/${type}`, headers, bytes);
   try {
     const target = { of: "ratio", atLeast: ratioMin } as const;
     const names = { workload: "http-produce", prefix, beside: "parse-only handler", records, target };
     return await compareServers(context, names, {
       server: handler,
-      clients: await HttpLoadClient.open(network, handler.addresses.httpPort!, limit, connections),
+      clients: await HttpLoadClient.open(network, handler.addresses.httpPort!, baseline, connections),
     }, { server: broker, clients: await HttpLoadClient.open(network, port, ours, connections) });
   } finally {
     await handler.stop();

@@ -1,21 +1,21 @@
-/** `kafka-codec`: the readers that the schemas make, beside readers that were written by hand for the same version. */
+/** `kafka-codec`: compares the schema-based decoders with hand-written decoders for the same message versions. */
 import { fetchRequest } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { metadataResponse } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { produceRequest } from "../../src/protocols/kafka/wire/messages/produce.ts";
 import type { Clock } from "../../src/platform/clock.ts";
-import type { Figure } from "../measurement.ts";
+import type { Measurement } from "../measurement.ts";
 import { readFetchRequestV13, readMetadataResponseV9, readProduceRequestV9 } from "../kafka/hand_written_readers.ts";
 import { compareInRounds } from "../rounds.ts";
-import { besideFigure, type Workload } from "../workload.ts";
+import { withBaseline, type Workload } from "../workload.ts";
 
 const ROUND_MS = 300;
-/** Messages between two looks at the clock. */
+/** The number of messages decoded between two reads of the clock. */
 const STEP = 50;
 
 interface Case {
   readonly name: string;
   readonly bytes: Uint8Array;
-  readonly byHand: (bytes: Uint8Array) => { readonly fault: string | null };
+  readonly byHand: (bytes: Uint8Array) => { readonly error: string | null };
   readonly bySchema: (bytes: Uint8Array) => object;
 }
 
@@ -78,19 +78,19 @@ const CASES: readonly Case[] = [
 
 export const kafkaCodec: Workload = {
   name: "kafka-codec",
-  summary: "Kafka messages read by their schemas; beside readers written by hand for that one version",
+  summary: "schema-based decoding of Kafka messages, compared with hand-written decoders",
   async run(context) {
     const { clock } = context.platform;
     const roundMs = context.isSmoke ? 1 : ROUND_MS;
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const { name, bytes, byHand, bySchema } of CASES) {
       const comparison = await compareInRounds(
         context.isSmoke ? 1 : 5,
         async () => readsPerSecond(clock, roundMs, () => byHand(bytes)),
         async () => readsPerSecond(clock, roundMs, () => bySchema(bytes)),
       );
-      figures.push(
-        besideFigure(
+      measurements.push(
+        withBaseline(
           {
             workload: "kafka-codec",
             figure: `${name}_messages_per_s`,
@@ -102,7 +102,7 @@ export const kafkaCodec: Workload = {
         ),
       );
     }
-    return figures;
+    return measurements;
   },
 };
 

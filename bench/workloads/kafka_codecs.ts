@@ -1,29 +1,29 @@
 /**
- * `kafka-codecs`: compressed batches to the broker and to Apache Kafka 4.3, in turn: both open each before they store it.
- * The batches are made beforehand and sent as frames, so that only the brokers work; neither waits for the disk. Needs
- * Java and Maven; the smoke size needs neither: our broker alone.
+ * `kafka-codecs`: produces compressed batches to Sentinel and to Apache Kafka 4.3 in alternating rounds. Both brokers
+ * decompress each batch before storing it, and neither waits for fsync. The requests are pre-encoded, so the client
+ * does almost no work. Requires Java and Maven. The smoke run needs neither and only uses Sentinel.
  */
 import type { Codec } from "../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
-import type { Figure } from "../measurement.ts";
-import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
-import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
+import type { Measurement } from "../measurement.ts";
+import { KafkaConnection, produceWithRetry } from "../kafka_connection.ts";
+import { assertSuccess, createTopicRequest, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";
 import { RECORD_TIMESTAMP_MS } from "../payloads.ts";
 import { startKafka } from "../peers/kafka.ts";
 import { CACHE } from "../peers/load_tools.ts";
-import { comparisonOf, measureInTurn } from "../rounds.ts";
-import { processorMs, startServerProcess } from "../server_process.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { comparisonOf, measureInterleaved } from "../rounds.ts";
+import { cpuTimeMs, startServerProcess } from "../server_process.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const WORKLOAD = "kafka-codecs";
 const ROUNDS = 5;
 const ROUND_MS = 1_000;
-/** Requests that are under way at once, as an idempotent producer has them. */
+/** The maximum number of requests that an idempotent producer keeps in flight. */
 const IN_FLIGHT = 5;
 const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
-/** Records of about 100 bytes: batches as Java's producer makes them, and as librdkafka's does under load. */
+/** Batch sizes, in records of about 100 bytes, that are typical of the Java producer and of librdkafka under load. */
 const RECORD_COUNTS = [150, 5_000];
 
 interface Peer {
@@ -33,11 +33,11 @@ interface Peer {
 
 interface Produced {
   readonly megabytesPerSecond: number;
-  readonly processorMsPerMegabyte: number;
+  readonly cpuMsPerMegabyte: number;
 }
 
-/** JSON lines, of which most repeats, and the size of the batch before it is compressed. */
-async function makeCompressed(count: number, codec: Codec | "none", { platform }: BenchContext) {
+/** Creates a batch of repetitive JSON records. Returns its bytes and its uncompressed size. */
+async function createCompressedBatch(count: number, codec: Codec | "none", { platform }: BenchContext) {
   const encoder = new TextEncoder();
   const records = Array.from({ length: count }, (_, id) => {
     const user = (id * 7_919) % 5_003;
@@ -56,13 +56,13 @@ async function makeCompressed(count: number, codec: Codec | "none", { platform }
   return { bytes: batch.bytes, megabytes: plain.sizeBytes / 1e6 };
 }
 
-let topicsMade = 0;
+let topicCount = 0;
 
 async function openPeer(port: number, processId: number, { platform }: BenchContext): Promise<Peer> {
   return { processId, connection: await KafkaConnection.open(platform.network, port) };
 }
 
-/** Sends the batch again and again for `durationMs`. */
+/** Produces the same batch repeatedly for `durationMs`. */
 async function produce(
   { connection, processId }: Peer,
   batch: { readonly bytes: Uint8Array; readonly megabytes: number },
@@ -70,68 +70,73 @@ async function produce(
   durationMs: number,
   { platform: { clock } }: BenchContext,
 ): Promise<Produced> {
-  topicsMade += 1;
-  const topic = `codecs-${topicsMade}`;
-  holdGood("createTopics", await connection.ask(createTopicRequest(topic, 1, { "retention.ms": "-1", ...config })));
+  topicCount += 1;
+  const topic = `codecs-${topicCount}`;
+  assertSuccess(
+    "createTopics",
+    await connection.send(createTopicRequest(topic, 1, { "retention.ms": "-1", ...config })),
+  );
   const frame = produceRequest(topic, 0, batch.bytes);
-  await produceWhenLed(connection, frame, clock);
-  const exchange = async () => holdGood("produce", await connection.ask(frame));
+  await produceWithRetry(connection, frame, clock);
+  const exchange = async () => assertSuccess("produce", await connection.send(frame));
   const clients = Array.from({ length: IN_FLIGHT }, () => ({ exchange, close: () => {} }));
-  const beforeMs = await processorMs(processId);
+  const beforeMs = await cpuTimeMs(processId);
   const { requests, perSecond } = await runLoad(clock, clients, durationMs);
-  const spentMs = await processorMs(processId) - beforeMs;
+  const spentMs = await cpuTimeMs(processId) - beforeMs;
   return {
     megabytesPerSecond: perSecond * batch.megabytes,
-    processorMsPerMegabyte: spentMs / (requests * batch.megabytes),
+    cpuMsPerMegabyte: spentMs / (requests * batch.megabytes),
   };
 }
 
-async function runBeside(context: BenchContext, ours: Peer): Promise<Figure[]> {
+async function runComparison(context: BenchContext, ours: Peer): Promise<Measurement[]> {
   await using kafka = await startKafka(CACHE, {}, context.directory);
   const theirs = await openPeer(kafka.port, kafka.processId, context);
-  const figures: Figure[] = [];
+  const measurements: Measurement[] = [];
   for (const count of RECORD_COUNTS) {
     for (const codec of CODECS) {
-      const batch = await makeCompressed(count, codec, context);
+      const batch = await createCompressedBatch(count, codec, context);
       const name = `${codec}_${Math.round(batch.megabytes * 1_000)}kb`;
       context.progress(name);
-      const [theirRounds, ourRounds] = await measureInTurn(ROUNDS, [
+      const [theirRounds, ourRounds] = await measureInterleaved(ROUNDS, [
         () => produce(theirs, batch, {}, ROUND_MS, context),
         () => produce(ours, batch, { durability: "os" }, ROUND_MS, context),
       ]);
-      const figure = (what: string, unit: string, of: (produced: Produced) => number): Figure =>
-        besideFigure(
+      const figure = (what: string, unit: string, of: (produced: Produced) => number): Measurement =>
+        withBaseline(
           { workload: WORKLOAD, figure: `${name}_${what}`, unit, beside: "Kafka" },
           comparisonOf(theirRounds!.map(of), ourRounds!.map(of)),
         );
-      figures.push(figure("mb_per_s", "MB/s", ({ megabytesPerSecond }) => megabytesPerSecond));
-      figures.push(figure("cpu_ms_per_mb", "ms", ({ processorMsPerMegabyte }) => processorMsPerMegabyte));
+      measurements.push(figure("mb_per_s", "MB/s", ({ megabytesPerSecond }) => megabytesPerSecond));
+      measurements.push(figure("cpu_ms_per_mb", "ms", ({ cpuMsPerMegabyte }) => cpuMsPerMegabyte));
     }
   }
   theirs.connection.close();
-  return figures;
+  return measurements;
 }
 
-async function runSmoke(context: BenchContext, ours: Peer): Promise<Figure[]> {
-  const figures: Figure[] = [];
+async function runSmoke(context: BenchContext, ours: Peer): Promise<Measurement[]> {
+  const measurements: Measurement[] = [];
   for (const codec of CODECS) {
-    const batch = await makeCompressed(100, codec, context);
+    const batch = await createCompressedBatch(100, codec, context);
     const { megabytesPerSecond } = await produce(ours, batch, { durability: "os" }, 50, context);
-    figures.push(loneFigure({ workload: WORKLOAD, figure: `${codec}_mb_per_s`, unit: "MB/s" }, megabytesPerSecond));
+    measurements.push(
+      withoutBaseline({ workload: WORKLOAD, figure: `${codec}_mb_per_s`, unit: "MB/s" }, megabytesPerSecond),
+    );
   }
-  return figures;
+  return measurements;
 }
 
 export const kafkaCodecs: Workload = {
   name: WORKLOAD,
-  summary: "compressed batches beside Apache Kafka 4.3; minutes, needs Java; smoke: our broker alone",
+  summary: "producing compressed batches, compared with Apache Kafka 4.3; minutes, needs Java",
   async run(context) {
     const broker = await startServerProcess("broker", { dataPath: `${context.directory}/data` });
     try {
       const ours = await openPeer(broker.addresses.binaryPort!, broker.processId, context);
-      const figures = await (context.isSmoke ? runSmoke(context, ours) : runBeside(context, ours));
+      const measurements = await (context.isSmoke ? runSmoke(context, ours) : runComparison(context, ours));
       ours.connection.close();
-      return figures;
+      return measurements;
     } finally {
       await broker.stop();
     }

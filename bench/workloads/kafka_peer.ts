@@ -1,16 +1,20 @@
 /**
- * `kafka-peer`: the broker beside Apache Kafka 4.3 in one run, under the same clients with the same settings
- * (confluent-kafka-python and Kafka's ProducerPerformance, acks=all). Two pairs of equals: what is on the disk when it is
- * acknowledged (durability `fsync` beside `flush.messages=1`), and what the operating system has (durability `os` beside
- * Kafka as it comes). And `default`: each as it comes, ours synced, Kafka's not; the goal is to be as fast. All three are
- * taken from the same measurements, in turn. Needs Java, Maven, Python with pip. The smoke size needs none of them: our
- * broker alone, by frames.
+ * `kafka-peer`: compares Sentinel with Apache Kafka 4.3 in one run, using the same clients and settings
+ * (confluent-kafka-python and Kafka's ProducerPerformance, acks=all). Three comparisons are derived from the same
+ * interleaved rounds:
+ *
+ * - `fsync`: both acknowledge after fsync (`durability=fsync` and `flush.messages=1`).
+ * - `os`: both acknowledge from the page cache (`durability=os` and Kafka's defaults).
+ * - `default`: both use their defaults, so only Sentinel syncs. The target is to be as fast as Kafka nonetheless.
+ *
+ * Requires Java, Maven and Python with pip. The smoke run needs none of them and only sends pre-encoded requests to
+ * Sentinel.
  */
-import type { Figure, Target } from "../measurement.ts";
+import type { Measurement, Target } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
-import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
+import { assertSuccess, createTopicRequest, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";
-import { makeBatch } from "../payloads.ts";
+import { createBatch } from "../payloads.ts";
 import { startKafka } from "../peers/kafka.ts";
 import {
   CACHE,
@@ -20,24 +24,24 @@ import {
   producerPerformance,
   touchMemory,
 } from "../peers/load_tools.ts";
-import { compareInRounds, comparisonOf, measureInTurn } from "../rounds.ts";
-import { processorMs, residentBytes, startServerProcess } from "../server_process.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { compareInRounds, comparisonOf, measureInterleaved } from "../rounds.ts";
+import { cpuTimeMs, residentBytes, startServerProcess } from "../server_process.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const WORKLOAD = "kafka-peer";
 const ROUNDS = 3;
 const PRODUCE_SECONDS = 3;
 const LATENCY = { rate: 10_000, seconds: 6 };
-/** More than one measurement writes. */
+/** Exceeds the amount that one measurement writes. */
 const TOUCHED_BYTES = 2_500_000_000;
-/** Enough that a fetch of it takes seconds, and more than any cache of ours. */
+/** Large enough to take seconds to fetch and to exceed all of Sentinel's caches. */
 const FETCHED_BYTES = 400_000_000;
 
 interface Peer {
   readonly port: number;
   readonly processId: number;
   readonly dataPath: string;
-  /** Topic settings by what an acknowledgement means. */
+  /** The topic config for each durability level. */
   readonly config: Readonly<Record<Level, Readonly<Record<string, string>>>>;
 }
 
@@ -45,48 +49,47 @@ type Level = "fsync" | "os";
 
 const LEVELS: readonly Level[] = ["fsync", "os"];
 
-/** Whose figures stand beside each other. */
+/** The durability levels at which Kafka and Sentinel are compared. */
 interface Pairing {
   readonly name: string;
   readonly theirs: Level;
   readonly ours: Level;
   readonly beside: string;
-  /** Of the ratio of records a second. */
+  /** The target for the ratio of records per second. */
   readonly target?: Target;
 }
 
 const PAIRINGS: readonly Pairing[] = [
   { name: "fsync", theirs: "fsync", ours: "fsync", beside: "Kafka, flush.messages=1" },
-  { name: "os", theirs: "os", ours: "os", beside: "Kafka as it comes" },
+  { name: "os", theirs: "os", ours: "os", beside: "Kafka, defaults" },
   {
     name: "default",
     theirs: "os",
     ours: "fsync",
-    beside: "Kafka as it comes, unsynced",
+    beside: "Kafka, defaults (no fsync)",
     target: { of: "ratio", atLeast: 1 },
   },
 ];
 
-/** What was measured of each broker at each level; the numbers of a list are of rounds in which all four took turns. */
-interface Measured<Found> {
-  readonly theirs: Readonly<Record<Level, Found>>;
-  readonly ours: Readonly<Record<Level, Found>>;
+/** The results of each broker at each durability level. Every round measures all four combinations. */
+interface Measured<Value> {
+  readonly theirs: Readonly<Record<Level, Value>>;
+  readonly ours: Readonly<Record<Level, Value>>;
 }
 
 export const kafkaPeer: Workload = {
   name: WORKLOAD,
-  summary:
-    "produce, fetch, latency, memory beside Apache Kafka 4.3; minutes, needs Java and Python; smoke: frames alone",
-  run: (context) => context.isSmoke ? runSmoke(context) : runBeside(context),
+  summary: "produce, fetch, latency and memory, compared with Apache Kafka 4.3; minutes, needs Java and Python",
+  run: (context) => context.isSmoke ? runSmoke(context) : runComparison(context),
 };
 
-async function runBeside(context: BenchContext): Promise<Figure[]> {
+async function runComparison(context: BenchContext): Promise<Measurement[]> {
   installConfluent();
   const startMs = context.platform.clock.monotonicMs();
   const broker = await startServerProcess("broker", { dataPath: `${context.directory}/data` });
   const ourStartMs = context.platform.clock.monotonicMs() - startMs;
-  // We remove a deleted topic's files at once, Kafka after a minute: its rounds would run in the memory that ours free,
-  // and ours in memory that nobody has touched yet.
+  // Sentinel removes a deleted topic's files immediately, and Kafka after a minute by default. With that delay, Kafka's
+  // rounds would reuse the page cache that Sentinel freed, while Sentinel's rounds would fault in untouched memory.
   await using kafka = await startKafka(CACHE, { "log.segment.delete.delay.ms": "500" }, context.directory);
   const ours: Peer = {
     port: broker.addresses.binaryPort!,
@@ -96,48 +99,48 @@ async function runBeside(context: BenchContext): Promise<Figure[]> {
   };
   const theirs: Peer = { ...kafka, config: { fsync: { "flush.messages": "1" }, os: {} } };
   try {
-    const figures = [once("start_ms", "ms", kafka.startMs, ourStartMs), await memory("idle_mb", theirs, ours)];
+    const measurements = [once("start_ms", "ms", kafka.startMs, ourStartMs), await memory("idle_mb", theirs, ours)];
     for (const partitions of [1, 12]) {
       for (const bytes of [100, 1_000]) {
         context.progress(`produce ${partitions} partitions ${bytes} B`);
         const load = { partitions, bytes };
-        figures.push(
+        measurements.push(
           ...await produce(theirs, ours, load),
           ...await produceFromJava(kafka.libraries, theirs, ours, load),
         );
       }
     }
     context.progress("latency");
-    figures.push(...await latency(theirs, ours));
+    measurements.push(...await latency(theirs, ours));
     context.progress("fetch");
-    figures.push(...await fetch(theirs, ours), await memory("after_load_mb", theirs, ours));
-    return figures;
+    measurements.push(...await fetch(theirs, ours), await memory("after_load_mb", theirs, ours));
+    return measurements;
   } finally {
     await broker.stop();
   }
 }
 
-/** A pair that was measured once, without rounds. */
-function once(figure: string, unit: string, theirs: number, ours: number, beside = "Kafka"): Figure {
-  return besideFigure({ workload: WORKLOAD, figure, unit, beside }, comparisonOf([theirs], [ours]));
+/** Creates a measurement from a single run of each broker. */
+function once(figure: string, unit: string, theirs: number, ours: number, beside = "Kafka"): Measurement {
+  return withBaseline({ workload: WORKLOAD, figure, unit, beside }, comparisonOf([theirs], [ours]));
 }
 
-async function memory(figure: string, theirs: Peer, ours: Peer): Promise<Figure> {
+async function memory(figure: string, theirs: Peer, ours: Peer): Promise<Measurement> {
   const megabytes = async ({ processId }: Peer) => await residentBytes(processId) / 1e6;
   return once(figure, "MB", await megabytes(theirs), await megabytes(ours));
 }
 
-let topicsMade = 0;
+let topicCount = 0;
 
-/** Uses a new topic and deletes it. */
+/** Creates a topic, passes it to `use`, and deletes it afterwards. */
 async function withTopic<Result>(
   peer: Peer,
   level: Level,
   partitions: number,
   use: (topic: string) => Promise<Result>,
 ): Promise<Result> {
-  topicsMade += 1;
-  const topic = `bench-${topicsMade}`;
+  topicCount += 1;
+  const topic = `bench-${topicCount}`;
   await confluent(peer.port, { do: "create", topic, partitions, config: peer.config[level] });
   try {
     return await use(topic);
@@ -146,15 +149,15 @@ async function withTopic<Result>(
   }
 }
 
-/** Both brokers at both levels in turn. */
-async function measureAll<Found>(
+/** Measures both brokers at both durability levels in interleaved rounds. */
+async function measureAll<Result>(
   rounds: number,
   theirs: Peer,
   ours: Peer,
-  measure: (peer: Peer, level: Level) => Promise<Found>,
-): Promise<Measured<Found[]>> {
-  const places = LEVELS.flatMap((level) => [theirs, ours].map((peer) => () => measure(peer, level)));
-  const [theirsFsync, oursFsync, theirsOs, oursOs] = await measureInTurn(rounds, places);
+  measure: (peer: Peer, level: Level) => Promise<Result>,
+): Promise<Measured<Result[]>> {
+  const measures = LEVELS.flatMap((level) => [theirs, ours].map((peer) => () => measure(peer, level)));
+  const [theirsFsync, oursFsync, theirsOs, oursOs] = await measureInterleaved(rounds, measures);
   return { theirs: { fsync: theirsFsync!, os: theirsOs! }, ours: { fsync: oursFsync!, os: oursOs! } };
 }
 
@@ -168,7 +171,7 @@ interface Produced {
   readonly secondsPerMillion: number;
 }
 
-async function produce(theirs: Peer, ours: Peer, { partitions, bytes }: ProduceLoad): Promise<Figure[]> {
+async function produce(theirs: Peer, ours: Peer, { partitions, bytes }: ProduceLoad): Promise<Measurement[]> {
   const measured = await measureAll(
     ROUNDS,
     theirs,
@@ -176,9 +179,9 @@ async function produce(theirs: Peer, ours: Peer, { partitions, bytes }: ProduceL
     (peer, level) =>
       withTopic(peer, level, partitions, async (topic): Promise<Produced> => {
         await touchMemory(TOUCHED_BYTES);
-        const beforeMs = await processorMs(peer.processId);
+        const beforeMs = await cpuTimeMs(peer.processId);
         const found = await confluent(peer.port, { do: "produce", topic, bytes, seconds: PRODUCE_SECONDS });
-        const spentMs = await processorMs(peer.processId) - beforeMs;
+        const spentMs = await cpuTimeMs(peer.processId) - beforeMs;
         return {
           perSecond: found["records"]! / found["seconds"]!,
           secondsPerMillion: spentMs / 1_000 / (found["records"]! / 1e6),
@@ -191,12 +194,12 @@ async function produce(theirs: Peer, ours: Peer, { partitions, bytes }: ProduceL
     const named = (figure: string, unit: string) => nameOf(pairing, `${partitions}p_${bytes}b_${figure}`, unit);
     const rate = named("records_per_s", "1/s");
     return [
-      besideFigure(
+      withBaseline(
         pairing.target === undefined ? rate : { ...rate, target: pairing.target },
         compare(({ perSecond }) => perSecond),
       ),
-      besideFigure(named("mb_per_s", "MB/s"), compare(({ perSecond }) => perSecond * bytes / 1e6)),
-      besideFigure(named("cpu_s_per_million", "s"), compare(({ secondsPerMillion }) => secondsPerMillion)),
+      withBaseline(named("mb_per_s", "MB/s"), compare(({ perSecond }) => perSecond * bytes / 1e6)),
+      withBaseline(named("cpu_s_per_million", "s"), compare(({ secondsPerMillion }) => secondsPerMillion)),
     ];
   });
 }
@@ -205,7 +208,7 @@ function nameOf({ name, beside }: Pairing, figure: string, unit: string) {
   return { workload: WORKLOAD, figure: `${name}_${figure}`, unit, beside };
 }
 
-async function produceFromJava(libraries: string, theirs: Peer, ours: Peer, load: ProduceLoad): Promise<Figure[]> {
+async function produceFromJava(libraries: string, theirs: Peer, ours: Peer, load: ProduceLoad): Promise<Measurement[]> {
   const { partitions, bytes } = load;
   const records = Math.round(Math.min(1_000_000, 200_000_000 / bytes));
   const measured = await measureAll(
@@ -221,15 +224,15 @@ async function produceFromJava(libraries: string, theirs: Peer, ours: Peer, load
       ),
   );
   return PAIRINGS.map((pairing) =>
-    besideFigure(
+    withBaseline(
       nameOf(pairing, `${partitions}p_${bytes}b_java_records_per_s`, "1/s"),
       comparisonOf(measured.theirs[pairing.theirs], measured.ours[pairing.ours]),
     )
   );
 }
 
-/** From send to poll at a fixed rate of records of 100 B. */
-async function latency(theirs: Peer, ours: Peer): Promise<Figure[]> {
+/** Measures the latency from send to poll at a fixed rate of 100 B records. */
+async function latency(theirs: Peer, ours: Peer): Promise<Measurement[]> {
   const measured = await measureAll(
     1,
     theirs,
@@ -239,7 +242,7 @@ async function latency(theirs: Peer, ours: Peer): Promise<Figure[]> {
   return PAIRINGS.flatMap((pairing) =>
     ["p50", "p99"].map((share) => {
       const of = (times: Readonly<Record<string, number>>) => times[share]!;
-      return besideFigure(
+      return withBaseline(
         nameOf(pairing, `end_to_end_${share}_ms`, "ms"),
         comparisonOf(measured.theirs[pairing.theirs].map(of), measured.ours[pairing.ours].map(of)),
       );
@@ -247,11 +250,11 @@ async function latency(theirs: Peer, ours: Peer): Promise<Figure[]> {
   );
 }
 
-/** All of a topic of 1 KB records, from the disk and from the page cache. */
-function fetch(theirs: Peer, ours: Peer): Promise<Figure[]> {
+/** Consumes `FETCHED_BYTES` of 1 KB records, first from disk and then from the page cache. */
+function fetch(theirs: Peer, ours: Peer): Promise<Measurement[]> {
   return withFilledTopic(theirs, (theirTopic) =>
     withFilledTopic(ours, async (ourTopic) => {
-      const figures: Figure[] = [];
+      const measurements: Measurement[] = [];
       for (const kind of ["cold", "warm"]) {
         const read = async (peer: Peer, topic: string) => {
           if (kind === "cold") {
@@ -264,13 +267,13 @@ function fetch(theirs: Peer, ours: Peer): Promise<Figure[]> {
         };
         const rate = await compareInRounds(ROUNDS, () => read(theirs, theirTopic), () => read(ours, ourTopic));
         const figure = `fetch_${kind}_mb_per_s`;
-        figures.push(besideFigure({ workload: WORKLOAD, figure, unit: "MB/s", beside: "Kafka" }, rate));
+        measurements.push(withBaseline({ workload: WORKLOAD, figure, unit: "MB/s", beside: "Kafka" }, rate));
       }
-      return figures;
+      return measurements;
     }));
 }
 
-/** Lets `use` have a topic of at least `FETCHED_BYTES`. */
+/** Passes `use` a topic that holds at least `FETCHED_BYTES`. */
 function withFilledTopic<Result>(peer: Peer, use: (topic: string) => Promise<Result>): Promise<Result> {
   return withTopic(peer, "os", 1, async (topic) => {
     let records = 0;
@@ -282,18 +285,18 @@ function withFilledTopic<Result>(peer: Peer, use: (topic: string) => Promise<Res
   });
 }
 
-/** Our broker alone: that it takes Kafka's frames under load. */
-async function runSmoke(context: BenchContext): Promise<Figure[]> {
+/** Checks that Sentinel accepts Produce requests under load. */
+async function runSmoke(context: BenchContext): Promise<Measurement[]> {
   const { network, clock } = context.platform;
   const broker = await startServerProcess("broker", { dataPath: `${context.directory}/data` });
   const connection = await KafkaConnection.open(network, broker.addresses.binaryPort!);
   try {
-    holdGood("createTopics", await connection.ask(createTopicRequest("smoke", 1, { durability: "os" })));
+    assertSuccess("createTopics", await connection.send(createTopicRequest("smoke", 1, { durability: "os" })));
     const records = 100;
-    const frame = produceRequest("smoke", 0, makeBatch(records, 100).bytes);
-    const exchange = async () => holdGood("produce", await connection.ask(frame));
+    const frame = produceRequest("smoke", 0, createBatch(records, 100).bytes);
+    const exchange = async () => assertSuccess("produce", await connection.send(frame));
     const { perSecond } = await runLoad(clock, [{ exchange, close: () => {} }], 100);
-    return [loneFigure({ workload: WORKLOAD, figure: "frames_records_per_s", unit: "1/s" }, perSecond * records)];
+    return [withoutBaseline({ workload: WORKLOAD, figure: "frames_records_per_s", unit: "1/s" }, perSecond * records)];
   } finally {
     connection.close();
     await broker.stop();

@@ -1,21 +1,22 @@
 /**
- * `kafka-tls`: what encryption costs this broker, and what it costs Apache Kafka 4.3, in the same rounds. Each is one process
- * with two ports and does not sync; librdkafka sends records of 1 KB. Needs Java, Maven and Python; the smoke size is that of `tls`.
+ * `kafka-tls`: measures the overhead of TLS in Sentinel and in Apache Kafka 4.3 in the same rounds. Each broker is one
+ * process with a plaintext port and a TLS port, and does not wait for fsync. librdkafka produces 1 KB records. Requires
+ * Java, Maven and Python. The smoke run executes the `tls` workload instead.
  */
 import { writeFile } from "node:fs/promises";
 import { certificatePath, certificateText } from "../../test/certificates/certificates.ts";
-import type { Figure } from "../measurement.ts";
+import type { Measurement } from "../measurement.ts";
 import { freePort, startKafka } from "../peers/kafka.ts";
 import { CACHE, confluent, installConfluent, touchMemory } from "../peers/load_tools.ts";
-import { comparisonOf, measureInTurn } from "../rounds.ts";
-import { processorMs, startServerProcess } from "../server_process.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { comparisonOf, measureInterleaved } from "../rounds.ts";
+import { cpuTimeMs, startServerProcess } from "../server_process.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 import { tls } from "./tls.ts";
 
 const NAME = "kafka-tls";
 const ROUNDS = 3;
 const LOAD = { do: "produce", bytes: 1_000, seconds: 2 };
-/** More than one measurement writes. */
+/** Exceeds the amount that one measurement writes. */
 const TOUCHED_BYTES = 1_500_000_000;
 
 interface Peer {
@@ -28,11 +29,11 @@ interface Peer {
 
 export const kafkaTls: Workload = {
   name: NAME,
-  summary: "produce over TLS beside plain, here and in Apache Kafka 4.3; needs Java and Python; smoke: as tls",
-  run: (context) => context.isSmoke ? tls.run(context) : runBeside(context),
+  summary: "produce with and without TLS, in Sentinel and Apache Kafka 4.3; needs Java and Python",
+  run: (context) => context.isSmoke ? tls.run(context) : runComparison(context),
 };
 
-async function runBeside({ directory }: BenchContext): Promise<Figure[]> {
+async function runComparison({ directory }: BenchContext): Promise<Measurement[]> {
   installConfluent();
   const [keystore, tlsPort] = [`${directory}/keystore.pem`, await freePort()];
   await writeFile(keystore, certificateText("server.key") + certificateText("server.pem"));
@@ -51,7 +52,7 @@ async function runBeside({ directory }: BenchContext): Promise<Figure[]> {
     { ...kafka, name: "kafka", tlsPort, config: {} },
   ];
   try {
-    const found = await measureInTurn(
+    const found = await measureInterleaved(
       ROUNDS,
       peers.flatMap((peer) => [() => produce(peer, false), () => produce(peer, true)]),
     );
@@ -59,7 +60,7 @@ async function runBeside({ directory }: BenchContext): Promise<Figure[]> {
       ([["mb_per_s", "MB/s"], ["cpu_s_per_gb", "s"]] as const).map(([figure, unit]) => {
         const [plain, encrypted] = found.slice(2 * at).map((rounds) => rounds.map((round) => round[figure]));
         const named = { workload: NAME, figure: `${name}_${figure}`, unit, beside: "without TLS" };
-        return besideFigure(named, comparisonOf(plain!, encrypted!));
+        return withBaseline(named, comparisonOf(plain!, encrypted!));
       })
     );
   } finally {
@@ -67,16 +68,16 @@ async function runBeside({ directory }: BenchContext): Promise<Figure[]> {
   }
 }
 
-let topicsMade = 0;
+let topicCount = 0;
 
 async function produce({ processId, port, tlsPort, config }: Peer, isEncrypted: boolean) {
-  const topic = `bench-${++topicsMade}`;
+  const topic = `bench-${++topicCount}`;
   await confluent(port, { do: "create", topic, partitions: 1, config });
   await touchMemory(TOUCHED_BYTES);
   const client = isEncrypted ? { "security.protocol": "ssl", "ssl.ca.location": certificatePath("ca.pem") } : {};
-  const beforeMs = await processorMs(processId);
+  const beforeMs = await cpuTimeMs(processId);
   const { records, seconds } = await confluent(isEncrypted ? tlsPort : port, { ...LOAD, topic, client });
-  const spentMs = await processorMs(processId) - beforeMs;
+  const spentMs = await cpuTimeMs(processId) - beforeMs;
   await confluent(port, { do: "delete", topic });
   const megabytes = records! * LOAD.bytes / 1e6;
   return { "mb_per_s": megabytes / seconds!, "cpu_s_per_gb": spentMs / megabytes };

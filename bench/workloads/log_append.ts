@@ -1,23 +1,25 @@
-/** `log-append`: how much of the file system's own speed is left when a log appends, without any sync. */
+/** `log-append`: compares log append throughput with plain file appends, without fsync. */
 import { rm } from "node:fs/promises";
-import { makeBatchOfSize } from "../payloads.ts";
+import { createBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
 import { createBenchLog } from "../bench_log.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const BATCH_BYTES = 1_000_000;
-/** More buffers than the queue and the tail cache hold together: a log owns the bytes that it was given. */
+/**
+ * A log owns the buffers that it is given, so there must be more than the write queue and the tail cache hold together.
+ */
 const BUFFERS = 32;
-/** Batches that are appended before the ones before them are written. */
+/** The number of batches appended while the previous group is still being written. */
 const GROUP_BATCHES = 4;
 
 export const logAppend: Workload = {
   name: "log-append",
-  summary: "batches of 1 MB into a segment log, no sync; beside plain appends to a file",
+  summary: "1 MB batches appended to a segment log without fsync, compared with plain file appends",
   async run(context) {
     const batchCount = context.isSmoke ? 8 : 256;
-    const template = makeBatchOfSize(BATCH_BYTES);
+    const template = createBatchOfSize(BATCH_BYTES);
     const buffers = Array.from({ length: BUFFERS }, () => template.bytes.slice());
     const comparison = await compareInRounds(
       context.isSmoke ? 1 : 7,
@@ -25,7 +27,7 @@ export const logAppend: Workload = {
       () => appendToLog(context, buffers, batchCount),
     );
     const named = { workload: "log-append", figure: "appended_mb_per_s", unit: "MB/s", beside: "plain file appends" };
-    return [besideFigure({ ...named, target: { of: "ratio", atLeast: 0.7 } }, comparison)];
+    return [withBaseline({ ...named, target: { of: "ratio", atLeast: 0.7 } }, comparison)];
   },
 };
 
@@ -53,7 +55,7 @@ async function appendToLog(
 ): Promise<number> {
   const path = `${directory}/log`;
   const log = await createBenchLog(platform, path);
-  // The first append of a log takes back its clean mark and notes its epoch, once.
+  // Exclude the one-time cost of the first append, which clears the clean shutdown marker and records the leader epoch.
   log.appendAsLeader(new RecordBatch(buffers[BUFFERS - 1]!), 0);
   await log.flushToSystem();
   const startMs = platform.clock.monotonicMs();

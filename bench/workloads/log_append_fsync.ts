@@ -1,29 +1,29 @@
-/** `log-append-fsync`: one append after the other, each durable before the next one, at several sizes. */
+/** `log-append-fsync`: sequential appends of several sizes, each of which is synced before the next one starts. */
 import { rm } from "node:fs/promises";
-import { makeBatchOfSize } from "../payloads.ts";
+import { createBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
 import { createBenchLog } from "../bench_log.ts";
-import type { Figure } from "../measurement.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import type { Measurement } from "../measurement.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
-/** Sizes with how many appends make a round: about the same time each. */
+/** The batch sizes and the appends per round, chosen so that rounds of all sizes take about the same time. */
 const SIZES: readonly { readonly name: string; readonly batchBytes: number; readonly count: number }[] = [
   { name: "4kb", batchBytes: 4_000, count: 300 },
   { name: "64kb", batchBytes: 64_000, count: 200 },
   { name: "1mb", batchBytes: 1_000_000, count: 60 },
 ];
-/** More than the tail cache holds of the largest size. */
+/** Exceeds the number of batches of the largest size that fit in the tail cache. */
 const BUFFERS = 8;
 
 export const logAppendFsync: Workload = {
   name: "log-append-fsync",
-  summary: "append and flush, one after the other, at 4 kB, 64 kB and 1 MB; beside write and fdatasync",
+  summary: "sequential append and flush of 4 kB, 64 kB and 1 MB batches, compared with write and fdatasync",
   async run(context) {
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const { name, batchBytes, count } of SIZES) {
       const flushes = context.isSmoke ? 3 : count;
-      const template = makeBatchOfSize(batchBytes);
+      const template = createBatchOfSize(batchBytes);
       const buffers = Array.from({ length: BUFFERS }, () => template.bytes.slice());
       const comparison = await compareInRounds(
         context.isSmoke ? 1 : 7,
@@ -32,9 +32,9 @@ export const logAppendFsync: Workload = {
       );
       const named = { workload: "log-append-fsync", figure: `flushes_${name}_per_s`, unit: "1/s" };
       const beside = "write and fdatasync";
-      figures.push(besideFigure({ ...named, beside, target: { of: "ratio", atLeast: 0.8 } }, comparison));
+      measurements.push(withBaseline({ ...named, beside, target: { of: "ratio", atLeast: 0.8 } }, comparison));
     }
-    return figures;
+    return measurements;
   },
 };
 
@@ -66,7 +66,7 @@ async function flushLog(
 ): Promise<number> {
   const path = `${directory}/log`;
   const log = await createBenchLog(platform, path);
-  // The first append of a log takes back its clean mark and notes its epoch, once.
+  // Exclude the one-time cost of the first append, which clears the clean shutdown marker and records the leader epoch.
   log.appendAsLeader(new RecordBatch(buffers[0]!.slice()), 0);
   await log.flush();
   const startMs = platform.clock.monotonicMs();

@@ -1,7 +1,8 @@
 /**
- * `log-compact`: one pass of compaction over a log of sealed segments, beside reading, checksumming and writing the same
- * bytes. With it, how long the longest slice held the event loop, and what an append had to wait meanwhile.
- * `kafka-compact`: the same pass beside Kafka's, over the same batches.
+ * `log-compact`: compares one compaction pass over sealed segments with reading, checksumming and writing the same
+ * bytes. Also reports the longest event loop pause and the slowest append during the pass.
+ *
+ * `kafka-compact`: compares the same pass with Kafka's log cleaner on the same batches.
  */
 import { readFile } from "node:fs/promises";
 import { crc32c } from "../../src/bytes/crc32c.ts";
@@ -10,28 +11,28 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { createLog } from "../../src/storage/segments/create_log.ts";
-import { openLog, LOG_SETTINGS, logLocation } from "../bench_log.ts";
-import type { Figure } from "../measurement.ts";
-import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
-import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
+import { LOG_SETTINGS, logLocation, openLog } from "../bench_log.ts";
+import type { Measurement } from "../measurement.ts";
+import { KafkaConnection, produceWithRetry } from "../kafka_connection.ts";
+import { assertSuccess, createTopicRequest, produceRequest } from "../kafka_frames.ts";
 import { RECORD_TIMESTAMP_MS } from "../payloads.ts";
 import { type RunningKafka, startKafka } from "../peers/kafka.ts";
 import { CACHE, outputOf } from "../peers/load_tools.ts";
 import { compareInRounds } from "../rounds.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const SIZE_BYTES = 200_000_000;
 const SEGMENT_MS = 3_600_000;
 const KAFKA_MS_MAX = 120_000;
 const BATCH_RECORDS = 100;
 const VALUE_BYTES = 100;
-/** Of the records of a round, so many have a key that no later one has. */
+/** One in this many records is the latest for its key and survives compaction. */
 const KEPT_ONE_IN = 4;
 const COMPACTION = { deleteRetentionMs: 86_400_000, dirtyRatioMin: 0.5, lagMsMin: 0, lagMsMax: Infinity };
 
 export const logCompact: Workload = {
   name: "log-compact",
-  summary: "one pass over dirty segments, a quarter of the records kept; beside reading and writing the same bytes",
+  summary: "one compaction pass that keeps a quarter of the records, compared with reading and writing the same bytes",
   async run(context) {
     const sizeBytes = context.isSmoke ? 4_000_000 : SIZE_BYTES;
     let round = 0;
@@ -43,16 +44,22 @@ export const logCompact: Workload = {
       () => compactOnce(context, `log-${++round}`, sizeBytes, pauses, waits),
     );
     const named = { workload: "log-compact", figure: "compacted_mb_per_s", unit: "MB/s" };
-    const figures: Figure[] = [besideFigure({ ...named, beside: "read, crc32c and write a quarter" }, comparison)];
-    const lone = (figure: string, value: number): Figure =>
-      loneFigure({ workload: "log-compact", figure, unit: "ms" }, value);
-    return [...figures, lone("longest_pause_ms", Math.max(...pauses)), lone("longest_append_ms", Math.max(...waits))];
+    const measurements: Measurement[] = [
+      withBaseline({ ...named, beside: "read, crc32c and write a quarter" }, comparison),
+    ];
+    const milliseconds = (figure: string, value: number): Measurement =>
+      withoutBaseline({ workload: "log-compact", figure, unit: "ms" }, value);
+    return [
+      ...measurements,
+      milliseconds("longest_pause_ms", Math.max(...pauses)),
+      milliseconds("longest_append_ms", Math.max(...waits)),
+    ];
   },
 };
 
 export const kafkaCompact: Workload = {
   name: "kafka-compact",
-  summary: "the pass of log-compact beside the cleaner of Apache Kafka 4.3; needs Java; smoke: nothing",
+  summary: "the pass of log-compact, compared with the log cleaner of Apache Kafka 4.3; needs Java",
   async run(context) {
     if (context.isSmoke) return [];
     await using kafka = await startKafka(CACHE, { "log.cleaner.backoff.ms": "5" }, context.directory);
@@ -63,7 +70,7 @@ export const kafkaCompact: Workload = {
       () => compactOnce(context, `log-${round}`, SIZE_BYTES, [], []),
     );
     return [
-      besideFigure(
+      withBaseline(
         { workload: "kafka-compact", figure: "compacted_mb_per_s", unit: "MB/s", beside: "Kafka" },
         comparison,
       ),
@@ -71,7 +78,7 @@ export const kafkaCompact: Workload = {
   },
 };
 
-/** MB a second of a file that is read and checksummed while a quarter of it is written to another. */
+/** Reads and checksums a file while writing a quarter of it to another file. Returns MB/s. */
 async function copyBytes({ platform, directory }: BenchContext, sizeBytes: number): Promise<number> {
   const source = await platform.disk.open(`${directory}/source`, "write");
   const piece = new Uint8Array(LIMITS.compactionSliceBytes).fill(7);
@@ -110,13 +117,13 @@ async function compactOnce(
   await fill(log, sizeBytes);
   const dirtyBytes =
     (await log.compaction.need({ nowMs: 0, upTo: log.endOffset, abortedTransactions: [] }))!.dirtyBytes;
-  const watch = { isOver: false };
-  const watched = Promise.all([watchLoop(watch, pauses), appendBeside(log, watch, waits)]);
+  const watch = { isDone: false };
+  const watched = Promise.all([watchLoop(watch, pauses), appendConcurrently(log, watch, waits)]);
   const startMs = platform.clock.monotonicMs();
   const bounds = { nowMs: 0, upTo: log.endOffset, abortedTransactions: [] };
   await log.compaction.compact(bounds, { compression: platform.compression, seed: [1, 2] });
   const elapsedMs = platform.clock.monotonicMs() - startMs;
-  watch.isOver = true;
+  watch.isDone = true;
   await watched;
   await log.close();
   return dirtyBytes / elapsedMs / 1_000;
@@ -138,7 +145,7 @@ function* dirtyBatches(sizeBytes: number): Generator<RecordBatch> {
   }
 }
 
-/** One record that is so much newer than all others that it begins a new segment. */
+/** Returns a batch whose timestamp is late enough to roll the segment. */
 function laterBatch(): RecordBatch {
   const record = { key: new TextEncoder().encode("later"), value: new Uint8Array(VALUE_BYTES), headers: [] };
   return buildRecordBatch([record], { nowMs: RECORD_TIMESTAMP_MS + 2 * SEGMENT_MS });
@@ -152,22 +159,22 @@ async function fill(log: PartitionLog, sizeBytes: number): Promise<void> {
   await log.flush();
 }
 
-/** MB a second, from the roll of a topic's only segment until Kafka's cleaner has written its checkpoint. */
+/** Returns Kafka's compaction rate in MB/s, timed from the segment roll until the cleaner writes its checkpoint. */
 async function compactInKafka({ platform }: BenchContext, kafka: RunningKafka, topic: string): Promise<number> {
   const { clock, network } = platform;
   const connection = await KafkaConnection.open(network, kafka.port);
   const config = { "cleanup.policy": "compact", "segment.ms": String(SEGMENT_MS) };
-  holdGood("createTopics", await connection.ask(createTopicRequest(topic, 1, config)));
+  assertSuccess("createTopics", await connection.send(createTopicRequest(topic, 1, config)));
   for (const batch of dirtyBatches(SIZE_BYTES)) {
-    await produceWhenLed(connection, produceRequest(topic, 0, batch.bytes), clock);
+    await produceWithRetry(connection, produceRequest(topic, 0, batch.bytes), clock);
   }
   await outputOf("sync", []);
-  holdGood("produce", await connection.ask(produceRequest(topic, 0, laterBatch().bytes)));
+  assertSuccess("produce", await connection.send(produceRequest(topic, 0, laterBatch().bytes)));
   const startMs = clock.monotonicMs();
   const compacted = new RegExp(`^${topic} 0 [1-9]`, "m");
   while (!compacted.test(await readFile(`${kafka.dataPath}/cleaner-offset-checkpoint`, "utf8"))) {
     if (clock.monotonicMs() - startMs > KAFKA_MS_MAX) {
-      throw new Error(`Kafka has not compacted ${topic} in ${KAFKA_MS_MAX} ms`);
+      throw new Error(`Kafka did not compact ${topic} within ${KAFKA_MS_MAX} ms`);
     }
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
@@ -175,18 +182,22 @@ async function compactInKafka({ platform }: BenchContext, kafka: RunningKafka, t
   return SIZE_BYTES / (clock.monotonicMs() - startMs) / 1_000;
 }
 
-/** How late a timer of one millisecond comes, at worst. */
-async function watchLoop(watch: { readonly isOver: boolean }, pauses: number[]): Promise<void> {
-  while (!watch.isOver) {
+/** Samples event loop pauses by recording how late a 1 ms timer fires. */
+async function watchLoop(watch: { readonly isDone: boolean }, pauses: number[]): Promise<void> {
+  while (!watch.isDone) {
     const startMs = performance.now();
     await new Promise((resolve) => setTimeout(resolve, 1));
     pauses.push(performance.now() - startMs - 1);
   }
 }
 
-async function appendBeside(log: PartitionLog, watch: { readonly isOver: boolean }, waits: number[]): Promise<void> {
+async function appendConcurrently(
+  log: PartitionLog,
+  watch: { readonly isDone: boolean },
+  waits: number[],
+): Promise<void> {
   const record = { key: new TextEncoder().encode("beside"), value: new Uint8Array(VALUE_BYTES), headers: [] };
-  while (!watch.isOver) {
+  while (!watch.isDone) {
     const startMs = performance.now();
     log.appendAsLeader(buildRecordBatch([record], { nowMs: RECORD_TIMESTAMP_MS }), 0);
     await log.flush();

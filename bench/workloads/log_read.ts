@@ -1,17 +1,19 @@
-/** `log-read`: reading a log from its files, everything checked once, beside reading and checksumming the same bytes. */
+/**
+ * `log-read`: reads a log from its files, verifying each batch once. The baseline reads and checksums the same bytes.
+ */
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { createBenchLog, openLog, firstSegmentPath } from "../bench_log.ts";
-import { makeBatch } from "../payloads.ts";
+import { createBenchLog, firstSegmentPath, openLog } from "../bench_log.ts";
+import { createBatch } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const READ_BYTES = LIMITS.fetchBytesDefault;
 
 export const logRead: Workload = {
   name: "log-read",
-  summary: "a log of 64 kB batches from first to last; beside reading and checksumming its file",
+  summary: "a sequential read of a log of 64 kB batches, compared with reading and checksumming its file",
   async run(context) {
     const path = `${context.directory}/log`;
     const sizeBytes = await fillLog(context, path, context.isSmoke ? 4_000_000 : 256_000_000);
@@ -21,13 +23,13 @@ export const logRead: Workload = {
       () => readLog(context, path),
     );
     const named = { workload: "log-read", figure: "read_mb_per_s", unit: "MB/s", beside: "read and crc32c" };
-    return [besideFigure({ ...named, target: { of: "ratio", atLeast: 0.5 } }, comparison)];
+    return [withBaseline({ ...named, target: { of: "ratio", atLeast: 0.5 } }, comparison)];
   },
 };
 
 async function fillLog({ platform }: BenchContext, path: string, bytesMin: number): Promise<number> {
   const log = await createBenchLog(platform, path);
-  const template = makeBatch(640, 100);
+  const template = createBatch(640, 100);
   while (log.sizeBytes < bytesMin) {
     for (let count = 0; count < 64; count++) log.appendAsLeader(new RecordBatch(template.bytes.slice()), 0);
     await log.flushToSystem();
@@ -37,7 +39,7 @@ async function fillLog({ platform }: BenchContext, path: string, bytesMin: numbe
   return sizeBytes;
 }
 
-/** MB a second of a file that is read piece by piece into one buffer and checksummed. */
+/** Reads a file in chunks into one buffer and checksums it. Returns MB/s. */
 export async function checksumFile({ platform }: BenchContext, path: string, sizeBytes: number): Promise<number> {
   const file = await platform.disk.open(path, "read");
   const piece = new Uint8Array(READ_BYTES);
@@ -52,7 +54,7 @@ export async function checksumFile({ platform }: BenchContext, path: string, siz
   return sizeBytes / elapsedMs / 1_000;
 }
 
-/** Each round opens the log anew: what a process has checked once it does not check again. */
+/** Each round reopens the log, because an open log does not verify the same batch twice. */
 async function readLog({ platform }: BenchContext, path: string): Promise<number> {
   const { log } = await openLog(platform, path);
   const startMs = platform.clock.monotonicMs();
@@ -61,7 +63,7 @@ async function readLog({ platform }: BenchContext, path: string): Promise<number
     for (const batch of await log.read(offset, { maxBytes: READ_BYTES, upTo: log.endOffset })) {
       bytes += batch.sizeBytes;
       offset = batch.endOffset;
-      // As a fetch does when its answer has left.
+      // Release the buffer, as a fetch does after sending its response.
       batch.refCount?.release();
     }
   }

@@ -1,27 +1,27 @@
 /**
- * `log-recover`: opening a log whose process was killed, beside checksumming its bytes. Twice: with the recovery point
- * that the run has left (at most a second old), and with both of its slots lost, so that the whole active segment is
- * walked, written again and synced.
+ * `log-recover`: opens a log whose writer was killed. The baseline checksums the log's bytes. Recovery is measured with
+ * the recovery point that the writer left (at most one second old), and with both of its slots erased, which forces
+ * recovery to scan, rewrite and sync the entire active segment.
  */
 import { copyFile, mkdir, readdir, rm, writeFile } from "node:fs/promises";
-import { openLog, firstSegmentPath } from "../bench_log.ts";
-import type { Figure } from "../measurement.ts";
+import { firstSegmentPath, openLog } from "../bench_log.ts";
+import type { Measurement } from "../measurement.ts";
 import { compareInRounds } from "../rounds.ts";
 import { startServerProcess } from "../server_process.ts";
 import { RECOVERY_POINT_FILE } from "../../src/storage/recovery_point.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 import { checksumFile } from "./log_read.ts";
 
 export const logRecover: Workload = {
   name: "log-recover",
-  summary: "opening 1 GB after a kill, with and without a recovery point; beside checksumming it",
+  summary: "recovery of a 1 GB log after a kill, with and without a recovery point, compared with checksumming it",
   async run(context) {
     const path = `${context.directory}/log`;
     const kept = `${context.directory}/kept`;
     const sizeBytes = context.isSmoke ? 8_000_000 : 1_000_000_000;
     await (await startServerProcess("log_writer", { path, sizeBytes })).kill();
     await copySmallFiles(path, kept);
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const state of ["as_left", "point_lost"] as const) {
       const fileBytes = (await context.platform.disk.status(firstSegmentPath(path)))!.sizeBytes;
       const comparison = await compareInRounds(
@@ -35,15 +35,19 @@ export const logRecover: Workload = {
       );
       const named = { workload: "log-recover", figure: `recovered_${state}_mb_per_s`, unit: "MB/s" };
       const target = { of: "ratio", atLeast: 0.5 } as const;
-      figures.push(besideFigure({ ...named, beside: "read and crc32c", target }, comparison));
+      measurements.push(withBaseline({ ...named, beside: "read and crc32c", target }, comparison));
       const milliseconds = fileBytes / comparison.value / 1_000;
-      figures.push(loneFigure({ workload: "log-recover", figure: `recovered_${state}_ms`, unit: "ms" }, milliseconds));
+      measurements.push(
+        withoutBaseline({ workload: "log-recover", figure: `recovered_${state}_ms`, unit: "ms" }, milliseconds),
+      );
     }
-    return figures;
+    return measurements;
   },
 };
 
-/** Milliseconds of the open. Its close, which marks a clean stop, is undone by the next round. */
+/**
+ * Returns the milliseconds needed to open the log. Closing it records a clean shutdown, which the next round undoes.
+ */
 async function recover({ platform }: BenchContext, path: string, fileBytes: number): Promise<number> {
   const startMs = platform.clock.monotonicMs();
   const { log } = await openLog(platform, path);
@@ -53,7 +57,7 @@ async function recover({ platform }: BenchContext, path: string, fileBytes: numb
   return elapsedMs;
 }
 
-/** Everything but the segment itself, which recovery leaves as it is. */
+/** Copies all files except the segment, whose contents recovery does not change. */
 async function copySmallFiles(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true });
   for (const name of await readdir(from)) {

@@ -1,32 +1,35 @@
 /**
- * `lsm-fill-large`: a tree that is filled far beyond its memory, on the real disk: what the process takes, how long a
- * writer ever waits, how often a byte is written, and reads right behind it. `SENTINEL_BENCH_BYTES` sets the size on disk.
+ * `lsm-fill-large`: fills an LSM store on the real disk to far beyond its memory budget. Measures resident memory, the
+ * longest write stall, write amplification and read latency immediately afterwards. `SENTINEL_BENCH_BYTES` sets the
+ * amount of data.
  */
 import process from "node:process";
 import { randomBytes } from "node:crypto";
-import { openLsmStore, removeTree } from "../bench_lsm.ts";
+import { openLsmStore, removeLsmStore } from "../bench_lsm.ts";
 import { countingDisk } from "../counting_disk.ts";
 import { KEY_BYTES, PairFormat, shuffledNumbers } from "../pairs.ts";
-import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withoutBaseline, type Workload } from "../workload.ts";
 import type { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 
 const MEBIBYTE = 1_024 * 1_024;
 const FULL_BYTES = 5e9;
 const SMOKE_BYTES = 3e6;
-/** A record of a common size; what does not compress, as most records' payloads do not. */
+/** A typical record size. The values are incompressible, like most record payloads. */
 const VALUE_BYTES = 1_000;
 const SAMPLES = 20_000;
-/** A server's loop turns between its writers; without that, nobody else would be served. */
-const PUTS_OF_TURN = 64;
+/**
+ * Yield to the event loop after this many puts, as a server does between requests. Otherwise no other task would run.
+ */
+const PUTS_PER_YIELD = 64;
 
 export const lsmFillLarge: Workload = {
   name: "lsm-fill-large",
   summary:
-    "5 GB in an order that jumps, memtable and cache of 64 MiB: memory, longest wait, write amplification, reads",
+    "5 GB of random-order puts with a 64 MiB memtable and cache: memory, write stalls, write amplification, reads",
   async run(context) {
     const bytes = context.isSmoke ? SMOKE_BYTES : Number(process.env["SENTINEL_BENCH_BYTES"] ?? FULL_BYTES);
     const memoryBytes = context.isSmoke ? MEBIBYTE : 64 * MEBIBYTE;
-    const path = `${context.directory}/tree`;
+    const path = `${context.directory}/lsm`;
     const { disk, counts } = countingDisk(context.platform.disk);
     const store = await openLsmStore({ ...context, platform: { ...context.platform, disk } }, path, {
       memtableBytes: memoryBytes,
@@ -38,9 +41,9 @@ export const lsmFillLarge: Workload = {
     const writtenBytes = counts.writtenBytes;
     const read = await readSamples(context, store, numbers);
     const tables = store.stats().levels.reduce((sum, level) => sum + level.bytes, 0);
-    await removeTree(store, path);
-    const lone = (figure: string, unit: string, value: number, atMost?: number) =>
-      loneFigure(
+    await removeLsmStore(store, path);
+    const measurement = (figure: string, unit: string, value: number, atMost?: number) =>
+      withoutBaseline(
         {
           workload: "lsm-fill-large",
           figure,
@@ -51,18 +54,21 @@ export const lsmFillLarge: Workload = {
       );
     const putBytes = numbers.length * (KEY_BYTES + VALUE_BYTES);
     return [
-      lone("put_mb_per_s", "MB/s", putBytes / filled.ms / 1_000),
-      lone("longest_wait_ms", "ms", filled.longestMs, 1_000),
-      lone("resident_max_of_half_mb", "MB", filled.residentHalfBytes / 1e6),
-      lone("resident_max_mb", "MB", filled.residentBytes / 1e6, 1_000),
-      lone("write_amplification", "x", writtenBytes / putBytes),
-      lone("tables_mb", "MB", tables / 1e6),
-      lone("get_right_behind_us", "us", read.us),
+      measurement("put_mb_per_s", "MB/s", putBytes / filled.ms / 1_000),
+      measurement("longest_wait_ms", "ms", filled.longestMs, 1_000),
+      measurement("resident_max_of_half_mb", "MB", filled.residentHalfBytes / 1e6),
+      measurement("resident_max_mb", "MB", filled.residentBytes / 1e6, 1_000),
+      measurement("write_amplification", "x", writtenBytes / putBytes),
+      measurement("tables_mb", "MB", tables / 1e6),
+      measurement("get_after_fill_us", "us", read.us),
     ];
   },
 };
 
-/** Values lie at places of one random block that follow from their numbers: known, and of no use to a compressor. */
+/**
+ * Each value is a slice of this random block at a position derived from its number, so it is verifiable and
+ * incompressible.
+ */
 const RANDOM = randomBytes(MEBIBYTE);
 const locationOf = (number: number): number => Math.imul(number, 2_654_435_761) >>> 12;
 const valueOf = (number: number): Uint8Array => {
@@ -74,7 +80,10 @@ interface Filled {
   readonly ms: number;
   readonly longestMs: number;
   readonly residentBytes: number;
-  /** While the first half was put: memory that grows with the tree would show. */
+  /**
+   * The peak during the first half of the puts. Comparing it with the overall peak shows whether memory grows with the
+   * store.
+   */
   readonly residentHalfBytes: number;
 }
 
@@ -91,10 +100,10 @@ async function fill(
   let residentHalfBytes = 0;
   for (const [at, number] of numbers.entries()) {
     const beforeMs = clock.monotonicMs();
-    const waited = store.put(pairs.formatKey(number), valueOf(number));
-    if (waited !== undefined) await waited;
+    const pending = store.put(pairs.formatKey(number), valueOf(number));
+    if (pending !== undefined) await pending;
     longestMs = Math.max(longestMs, clock.monotonicMs() - beforeMs);
-    if (at % PUTS_OF_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (at % PUTS_PER_YIELD === 0) await new Promise((resolve) => setImmediate(resolve));
     if (at % 4_096 === 0) {
       residentBytes = Math.max(residentBytes, process.memoryUsage().rss);
       if (at < numbers.length / 2) residentHalfBytes = residentBytes;
@@ -119,7 +128,7 @@ async function readSamples(
     const found = await store.get(pairs.formatKey(number));
     const expected = valueOf(number);
     if (found === null || found.length !== VALUE_BYTES || !found.every((byte, index) => byte === expected[index])) {
-      throw new Error(`The pair ${number} is not what was put`);
+      throw new Error(`Pair ${number} is missing or has the wrong value`);
     }
     count += 1;
   }

@@ -1,6 +1,7 @@
 /**
- * `tree-log`: a partition's log in the node's tree beside one in segments: appends and reads of one partition, which the
- * tree pays for by writing everything again when it merges, and a synced batch to each of many, which share its one sync.
+ * `lsm-log`: compares partition logs in the LSM engine with segment logs. Appends and reads on one partition show the
+ * LSM engine's cost, since its compactions rewrite the data. A synced batch to each of many partitions shows its
+ * benefit, since all partitions share one fsync.
  */
 import { rm } from "node:fs/promises";
 import { RecordBatch } from "../../src/records/record_batch.ts";
@@ -11,18 +12,18 @@ import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { ProducerBudget } from "../../src/storage/producer_states.ts";
 import { openLsmLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../test/storage/log_fixture.ts";
-import { createBenchLog, openLog, LOG_SETTINGS } from "../bench_log.ts";
+import { createBenchLog, LOG_SETTINGS, openLog } from "../bench_log.ts";
 import { openLsmStore } from "../bench_lsm.ts";
-import type { Figure } from "../measurement.ts";
-import { makeBatch } from "../payloads.ts";
+import type { Measurement } from "../measurement.ts";
+import { createBatch } from "../payloads.ts";
 import { compareInRounds } from "../rounds.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const GROUP_BATCHES = 16;
 const PARTITIONS = 100;
-const WORKLOAD = "tree-log";
+const WORKLOAD = "lsm-log";
 
-/** Logs of one engine, and how they are closed for good. */
+/** The open logs of one engine, and a function that closes them and their store. */
 interface Logs {
   readonly logs: readonly PartitionLog[];
   close(): Promise<void>;
@@ -30,15 +31,15 @@ interface Logs {
 
 type OpenLogs = (context: BenchContext, path: string, count: number) => Promise<Logs>;
 
-export const treeLog: Workload = {
+export const lsmLog: Workload = {
   name: WORKLOAD,
-  summary: "a partition's log in the tree: appends, reads, a synced batch to each of 100; beside segments",
+  summary: "appends, reads and synced writes to 100 partitions in the LSM engine, compared with segments",
   async run(context) {
     return [await appends(context), await reads(context), await syncedBatches(context)];
   },
 };
 
-async function appends(context: BenchContext): Promise<Figure> {
+async function appends(context: BenchContext): Promise<Measurement> {
   const bytes = context.isSmoke ? 2_000_000 : 256_000_000;
   const measure = (open: OpenLogs) => async (): Promise<number> => {
     const path = `${context.directory}/appends`;
@@ -50,17 +51,17 @@ async function appends(context: BenchContext): Promise<Figure> {
     await rm(path, { recursive: true });
     return bytes / elapsedMs / 1_000;
   };
-  const comparison = await compareInRounds(context.isSmoke ? 1 : 5, measure(segments), measure(tree));
-  return besideFigure(
+  const comparison = await compareInRounds(context.isSmoke ? 1 : 5, measure(segments), measure(lsm));
+  return withBaseline(
     { workload: WORKLOAD, figure: "appended_mb_per_s", unit: "MB/s", beside: "segments" },
     comparison,
   );
 }
 
-/** From the files: each round opens anew. */
-async function reads(context: BenchContext): Promise<Figure> {
+/** Each round reopens the log, so that reads come from the files. */
+async function reads(context: BenchContext): Promise<Measurement> {
   const bytes = context.isSmoke ? 2_000_000 : 128_000_000;
-  for (const [name, open] of [["segments", segments], ["tree", tree]] as const) {
+  for (const [name, open] of [["segments", segments], ["lsm", lsm]] as const) {
     const { logs, close } = await open(context, `${context.directory}/${name}`, 1);
     await fill(logs[0]!, bytes);
     await close();
@@ -76,17 +77,17 @@ async function reads(context: BenchContext): Promise<Figure> {
   const comparison = await compareInRounds(
     context.isSmoke ? 1 : 5,
     measure("segments", segments),
-    measure("tree", tree),
+    measure("lsm", lsm),
   );
-  return besideFigure(
+  return withBaseline(
     { workload: WORKLOAD, figure: "read_mb_per_s", unit: "MB/s", beside: "segments" },
     comparison,
   );
 }
 
-async function syncedBatches(context: BenchContext): Promise<Figure> {
+async function syncedBatches(context: BenchContext): Promise<Measurement> {
   const times = context.isSmoke ? 2 : 30;
-  const template = makeBatch(1, 1_000);
+  const template = createBatch(1, 1_000);
   const measure = (open: OpenLogs) => async (): Promise<number> => {
     const path = `${context.directory}/synced`;
     const { logs, close } = await open(context, path, context.isSmoke ? 5 : PARTITIONS);
@@ -100,9 +101,9 @@ async function syncedBatches(context: BenchContext): Promise<Figure> {
     await rm(path, { recursive: true });
     return logs.length * times / elapsedMs * 1_000;
   };
-  const comparison = await compareInRounds(context.isSmoke ? 1 : 5, measure(segments), measure(tree));
+  const comparison = await compareInRounds(context.isSmoke ? 1 : 5, measure(segments), measure(lsm));
   const named = { workload: WORKLOAD, figure: "synced_batches_per_s", unit: "1/s", beside: "segments" };
-  return besideFigure({ ...named, target: { of: "ratio", atLeast: 1 } }, comparison);
+  return withBaseline({ ...named, target: { of: "ratio", atLeast: 1 } }, comparison);
 }
 
 // -- Both engines -----------------------------------------------------------------------------------------------------
@@ -117,16 +118,16 @@ async function segments({ platform }: BenchContext, path: string, count: number)
   return { logs, close: () => closeAll(logs) };
 }
 
-/** As a node has it: mode `written`, one tree for all. */
-async function tree(context: BenchContext, path: string, count: number): Promise<Logs> {
+/** Opens the logs as a node does: in one shared LSM store with sync mode `written`. */
+async function lsm(context: BenchContext, path: string, count: number): Promise<Logs> {
   await context.platform.disk.makeDirectory(path);
-  const store: LsmStore = await openLsmStore(context, `${path}/tree`, { syncMode: "written" });
+  const store: LsmStore = await openLsmStore(context, `${path}/lsm`, { syncMode: "written" });
   const budgets = { tail: new TailCacheBudget(), producers: new ProducerBudget() };
   const logs: PartitionLog[] = [];
   for (let partition = 0; partition < count; partition++) {
     const { clock } = context.platform;
-    const place = { store, clock, name: `log-${partition}`, topicId: new Uint8Array(16), partition };
-    logs.push(own(await openLsmLog(place, LOG_SETTINGS, budgets)));
+    const location = { store, clock, name: `log-${partition}`, topicId: new Uint8Array(16), partition };
+    logs.push(own(await openLsmLog(location, LOG_SETTINGS, budgets)));
   }
   const close = async (): Promise<void> => {
     await closeAll(logs);
@@ -140,7 +141,7 @@ async function closeAll(logs: readonly PartitionLog[]): Promise<void> {
 }
 
 async function fill(log: PartitionLog, bytes: number): Promise<void> {
-  const template = makeBatch(640, 100);
+  const template = createBatch(640, 100);
   while (log.sizeBytes < bytes) {
     for (let at = 0; at < GROUP_BATCHES; at++) log.appendAsLeader(new RecordBatch(template.bytes.slice()), 0);
     await log.flushToSystem();

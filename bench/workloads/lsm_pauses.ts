@@ -1,9 +1,9 @@
-/** `lsm-pauses`: how long compaction keeps the event loop from everybody else, beside the same loop with nothing to do. */
-import { fillTree, openLsmStore, removeTree } from "../bench_lsm.ts";
+/** `lsm-pauses`: measures how long compaction blocks the event loop. The baseline is an idle event loop. */
+import { fillLsmStore, openLsmStore, removeLsmStore } from "../bench_lsm.ts";
 import { LoopPauses } from "../loop_pauses.ts";
 import { shuffledNumbers } from "../pairs.ts";
 import { compareInRounds, type Comparison } from "../rounds.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const PAIRS = 1_000_000;
 const SMOKE_PAIRS = 5_000;
@@ -13,7 +13,7 @@ type Pauses = ReturnType<LoopPauses["stop"]>;
 
 export const lsmPauses: Workload = {
   name: "lsm-pauses",
-  summary: "the event loop's pauses while everything is compacted, 1,000,000 pairs; beside the idle loop",
+  summary: "event loop pauses during a full compaction of 1,000,000 pairs, compared with an idle loop",
   async run(context) {
     const { clock } = context.platform;
     const found: { readonly idle: Pauses[]; readonly compacting: Pauses[] } = { idle: [], compacting: [] };
@@ -39,8 +39,8 @@ export const lsmPauses: Workload = {
     };
     const ratio = longest.value / longest.besideValue;
     return [
-      besideFigure({ workload: "lsm-pauses", figure: "pause_p999_ms", unit: "ms", beside }, p999),
-      besideFigure({
+      withBaseline({ workload: "lsm-pauses", figure: "pause_p999_ms", unit: "ms", beside }, p999),
+      withBaseline({
         workload: "lsm-pauses",
         figure: "longest_pause_ms",
         unit: "ms",
@@ -51,19 +51,19 @@ export const lsmPauses: Workload = {
   },
 };
 
-/** Overlapping tables of all pairs, merged while the pauses are taken. */
+/** Writes all pairs to overlapping tables, and then records the pauses while they are compacted. */
 async function compacting(context: BenchContext): Promise<Pauses> {
-  const path = `${context.directory}/tree`;
+  const path = `${context.directory}/lsm`;
   const store = await openLsmStore(context, path, {
     memtableBytes: MEMTABLE_BYTES,
     levelBytesBase: 4 * MEMTABLE_BYTES,
   });
   const numbers = shuffledNumbers(context.isSmoke ? SMOKE_PAIRS : PAIRS);
-  await fillTree(store, numbers.length, (at) => numbers[at]!);
+  await fillLsmStore(store, numbers.length, (at) => numbers[at]!);
   await store.flush();
   const pauses = new LoopPauses(() => context.platform.clock.monotonicMs());
   await store.compact();
   const found = pauses.stop();
-  await removeTree(store, path);
+  await removeLsmStore(store, path);
   return found;
 }

@@ -1,43 +1,43 @@
-/** `lsm-put-fsync`: puts that wait for the disk, one writer and many: one sync serves all who wait. */
-import { openLsmStore, removeTree } from "../bench_lsm.ts";
-import type { Figure } from "../measurement.ts";
+/** `lsm-put-fsync`: synced puts from one writer and from many. Concurrent writers share an fsync (group commit). */
+import { openLsmStore, removeLsmStore } from "../bench_lsm.ts";
+import type { Measurement } from "../measurement.ts";
 import { openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const WRITERS = [1, 64] as const;
 
 export const lsmPutFsync: Workload = {
   name: "lsm-put-fsync",
-  summary: "puts in mode always, from 1 and from 64 writers; beside classic-level with sync",
+  summary: "synced puts from 1 and from 64 writers, compared with classic-level with sync",
   async run(context) {
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const writers of WRITERS) {
       const count = context.isSmoke ? 128 : writers * 64;
       const comparison = await compareInRounds(
         context.isSmoke ? 1 : 5,
-        () => level(context, count, writers),
-        () => tree(context, count, writers),
+        () => measureLevel(context, count, writers),
+        () => measureLsm(context, count, writers),
       );
       const named = { workload: "lsm-put-fsync", figure: `puts_${writers}_writers_per_s`, unit: "1/s" };
-      figures.push(
-        besideFigure({ ...named, beside: "classic-level", target: { of: "ratio", atLeast: 0.33 } }, comparison),
+      measurements.push(
+        withBaseline({ ...named, beside: "classic-level", target: { of: "ratio", atLeast: 0.33 } }, comparison),
       );
     }
-    return figures;
+    return measurements;
   },
 };
 
-async function tree(context: BenchContext, count: number, writers: number): Promise<number> {
-  const path = `${context.directory}/tree`;
+async function measureLsm(context: BenchContext, count: number, writers: number): Promise<number> {
+  const path = `${context.directory}/lsm`;
   const store = await openLsmStore(context, path, { syncMode: "always" });
   const perSecond = await putAll(context, count, writers, async (key, value) => await store.put(key, value));
-  await removeTree(store, path);
+  await removeLsmStore(store, path);
   return perSecond;
 }
 
-async function level(context: BenchContext, count: number, writers: number): Promise<number> {
+async function measureLevel(context: BenchContext, count: number, writers: number): Promise<number> {
   const path = `${context.directory}/level`;
   const database = await openLevel(path);
   const perSecond = await putAll(context, count, writers, (key, value) => database.put(key, value, { sync: true }));

@@ -1,27 +1,27 @@
-/** `lsm-get`, `lsm-scan`: reads of pairs that are in tables. */
-import { fillTree, openLsmStore, removeTree } from "../bench_lsm.ts";
+/** `lsm-get`, `lsm-scan`: reads of pairs that have been flushed to tables. */
+import { fillLsmStore, openLsmStore, removeLsmStore } from "../bench_lsm.ts";
 import { fillLevel, LEVEL_BATCH, type LevelDatabase, openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat, shuffledNumbers } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 import type { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 
 const PAIRS = 200_000;
 const SMOKE_PAIRS = 2_000;
-/** The same for both, and room for all pairs: what is measured is the lookup, not the disk. */
+/** Large enough to hold all pairs, so that the workloads measure lookups and not disk reads. */
 const CACHE_BYTES = 64 * 1_024 * 1_024;
 
-/** Measures both over the same pairs; nanoseconds an operation. */
+/** Measures both stores with the same pairs, in nanoseconds per operation. */
 async function compareReads(
   context: BenchContext,
   level: (database: LevelDatabase, count: number) => Promise<number>,
-  tree: (store: LsmStore, count: number) => Promise<number>,
+  lsm: (store: LsmStore, count: number) => Promise<number>,
 ): Promise<Awaited<ReturnType<typeof compareInRounds>>> {
   const count = context.isSmoke ? SMOKE_PAIRS : PAIRS;
-  const treePath = `${context.directory}/tree`;
+  const lsmPath = `${context.directory}/lsm`;
   const levelPath = `${context.directory}/level`;
-  const store = await openLsmStore(context, treePath, { blockCacheBytes: CACHE_BYTES });
-  await fillTree(store, count, (at) => at);
+  const store = await openLsmStore(context, lsmPath, { blockCacheBytes: CACHE_BYTES });
+  await fillLsmStore(store, count, (at) => at);
   await store.flush();
   await store.compact();
   const database = await openLevel(levelPath);
@@ -31,22 +31,22 @@ async function compareReads(
   const timed = async (work: () => Promise<number>): Promise<number> => {
     const startMs = clock.monotonicMs();
     const found = await work();
-    if (found !== count) throw new Error(`${found} of ${count} pairs were found`);
+    if (found !== count) throw new Error(`Found only ${found} of ${count} pairs`);
     return (clock.monotonicMs() - startMs) * 1e6 / count;
   };
   const comparison = await compareInRounds(
     context.isSmoke ? 1 : 7,
     () => timed(() => level(database, count)),
-    () => timed(() => tree(store, count)),
+    () => timed(() => lsm(store, count)),
   );
-  await removeTree(store, treePath);
+  await removeLsmStore(store, lsmPath);
   await removeLevel(database, levelPath);
   return comparison;
 }
 
 export const lsmGet: Workload = {
   name: "lsm-get",
-  summary: "lookups in an order that jumps, of 200,000 pairs in tables; beside classic-level's getSync",
+  summary: "random lookups of 200,000 pairs in tables, compared with classic-level's getSync",
   async run(context) {
     const numbers = shuffledNumbers(context.isSmoke ? SMOKE_PAIRS : PAIRS);
     const pairs = new PairFormat();
@@ -57,19 +57,19 @@ export const lsmGet: Workload = {
     }, async (store) => {
       let found = 0;
       for (const number of numbers) {
-        const answer = store.get(pairs.formatKey(number));
-        if ((answer instanceof Promise ? await answer : answer) !== null) found += 1;
+        const result = store.get(pairs.formatKey(number));
+        if ((result instanceof Promise ? await result : result) !== null) found += 1;
       }
       return found;
     });
     const named = { workload: "lsm-get", figure: "get_ns", unit: "ns", beside: "classic-level" };
-    return [besideFigure({ ...named, target: { of: "ratio", atMost: 3 } }, comparison)];
+    return [withBaseline({ ...named, target: { of: "ratio", atMost: 3 } }, comparison)];
   },
 };
 
 export const lsmScan: Workload = {
   name: "lsm-scan",
-  summary: "one scan over 200,000 pairs in tables; beside classic-level's nextv of 1,000",
+  summary: "a scan of 200,000 pairs in tables, compared with classic-level's nextv(1000)",
   async run(context) {
     const comparison = await compareReads(context, async (database) => {
       let found = 0;
@@ -83,14 +83,14 @@ export const lsmScan: Workload = {
       let found = 0;
       const scan = store.scan();
       while (true) {
-        const answer = scan.next();
-        if ((answer instanceof Promise ? await answer : answer) === null) break;
+        const result = scan.next();
+        if ((result instanceof Promise ? await result : result) === null) break;
         found += 1;
       }
       scan.close();
       return found;
     });
     const named = { workload: "lsm-scan", figure: "pair_ns", unit: "ns", beside: "classic-level" };
-    return [besideFigure({ ...named, target: { of: "ratio", atMost: 3 } }, comparison)];
+    return [withBaseline({ ...named, target: { of: "ratio", atMost: 3 } }, comparison)];
   },
 };

@@ -1,17 +1,17 @@
 /**
- * `many-partitions`: one record into each of 1,000 partitions at once, acknowledged by all replicas after fsync; a topic in
- * the node's tree beside one in segments. It is what the tree is for: one sync serves all partitions.
+ * `many-partitions`: concurrently produces one record to each of 1,000 partitions with acks=all and fsync, and compares
+ * the LSM engine with segments. The LSM engine is designed for this load, because one fsync covers all partitions.
  */
 import { rm } from "node:fs/promises";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import type { Figure } from "../measurement.ts";
-import { makeBatchOfSize } from "../payloads.ts";
+import type { Measurement } from "../measurement.ts";
+import { createBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
 import { SyncCounter } from "../sync_counter.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const NAME = "many-partitions";
 const TOPIC = "devices";
@@ -19,7 +19,7 @@ const BATCH_BYTES = 200;
 
 export const manyPartitions: Workload = {
   name: NAME,
-  summary: "one record into each of 1,000 partitions, acks=all, fsync; storage.engine=lsm beside log",
+  summary: "one record to each of 1,000 partitions with acks=all and fsync; storage.engine=lsm compared with log",
   async run(context) {
     const partitions = context.isSmoke ? 20 : 1_000;
     const [log, lsm] = [await open(context, "log", partitions), await open(context, "lsm", partitions)];
@@ -29,19 +29,19 @@ export const manyPartitions: Workload = {
     await log.close();
     await lsm.close();
     const named = { workload: NAME, figure: `records_into_${partitions}_partitions_per_s`, unit: "1/s" };
-    const figures: Figure[] = [
-      besideFigure({ ...named, beside: "engine log", target: { of: "ratio", atLeast: 2 } }, comparison),
+    const measurements: Measurement[] = [
+      withBaseline({ ...named, beside: "segments", target: { of: "ratio", atLeast: 2 } }, comparison),
     ];
     for (const [engine, count] of syncs) {
-      figures.push(loneFigure({ workload: NAME, figure: `fsyncs_a_round_${engine}`, unit: "" }, count));
+      measurements.push(withoutBaseline({ workload: NAME, figure: `fsyncs_per_round_${engine}`, unit: "" }, count));
     }
-    return figures;
+    return measurements;
   },
 };
 
 interface Contender {
   readonly engine: StorageEngine;
-  /** Records a second. */
+  /** Runs one round and returns records per second. */
   round(): Promise<number>;
   syncsPerRound(): number;
   close(): Promise<void>;
@@ -60,7 +60,7 @@ async function open(context: BenchContext, engine: StorageEngine, partitions: nu
     }),
   );
   await broker.createTopic(TOPIC, { partitions });
-  const template = makeBatchOfSize(BATCH_BYTES);
+  const template = createBatchOfSize(BATCH_BYTES);
   const produceAll = async (): Promise<void> => {
     await Promise.all(
       Array.from(
@@ -70,7 +70,7 @@ async function open(context: BenchContext, engine: StorageEngine, partitions: nu
       ),
     );
   };
-  // The first append of a log takes back its clean mark and notes its epoch, once.
+  // Exclude the one-time cost of the first append, which clears the clean shutdown marker and records the leader epoch.
   await produceAll();
   const before = syncs.count;
   let rounds = 0;

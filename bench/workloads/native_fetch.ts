@@ -1,9 +1,9 @@
-/** `native-fetch`: records through native frames from the log, beside a server that sends the same frames ready made. */
+/** `native-fetch`: fetches from the log over the native protocol. The baseline server sends a recorded reply. */
 import { writeFile } from "node:fs/promises";
 import { compareServers } from "../compare_servers.ts";
-import { askFrame, FrameLoadClient, requestFrame } from "../frame_client.ts";
+import { FrameLoadClient, requestFrame, sendFrame } from "../frame_client.ts";
 import { runLoad } from "../load.ts";
-import { makeBatch } from "../payloads.ts";
+import { createBatch } from "../payloads.ts";
 import { type ServerProcess, startServerProcess } from "../server_process.ts";
 import type { Workload } from "../workload.ts";
 
@@ -13,7 +13,7 @@ const IN_FLIGHT = 4;
 
 export const nativeFetch: Workload = {
   name: "native-fetch",
-  summary: "1,000 x 100 B a fetch over native frames, from the files; beside the same frames ready made",
+  summary: "native fetches of 1,000 x 100 B from log files, compared with a server that sends a recorded reply",
   async run(context) {
     const { network, clock } = context.platform;
     const broker = await startServerProcess("broker", { dataPath: `${context.directory}/data` });
@@ -21,9 +21,9 @@ export const nativeFetch: Workload = {
     const produce = requestFrame("produce", {
       topic: "bench",
       partition: 0,
-      batch: makeBatch(RECORDS, VALUE_BYTES).bytes,
+      batch: createBatch(RECORDS, VALUE_BYTES).bytes,
     });
-    // Far more than the tail cache holds, so that most fetches read the file.
+    // Far more than the tail cache holds, so that most fetches read from the file.
     const batches = context.isSmoke ? 8 : 200;
     const filler = await FrameLoadClient.open({ network, port, frames: [produce], inFlight: batches });
     await runLoad(clock, filler, 0);
@@ -33,17 +33,17 @@ export const nativeFetch: Workload = {
       (_, batch) => requestFrame("fetch", { topic: "bench", partition: 0, offset: batch * RECORDS }),
     );
     const replyPath = `${context.directory}/reply`;
-    await writeFile(replyPath, await askFrame(network, port, fetches[0]!));
-    const readyMade = await startServerProcess("frames", { replyPath });
+    await writeFile(replyPath, await sendFrame(network, port, fetches[0]!));
+    const baseline = await startServerProcess("frames", { replyPath });
     const loaded = async (server: ServerProcess) => {
       const options = { network, port: server.addresses.binaryPort!, frames: fetches, inFlight: IN_FLIGHT };
       return { server, clients: await FrameLoadClient.open(options) };
     };
-    const names = { workload: "native-fetch", prefix: "", beside: "ready-made frames", records: RECORDS };
+    const names = { workload: "native-fetch", prefix: "", beside: "recorded replies", records: RECORDS };
     try {
-      return await compareServers(context, names, await loaded(readyMade), await loaded(broker));
+      return await compareServers(context, names, await loaded(baseline), await loaded(broker));
     } finally {
-      await Promise.all([broker.stop(), readyMade.stop()]);
+      await Promise.all([broker.stop(), baseline.stop()]);
     }
   },
 };

@@ -7,10 +7,10 @@
 import { Buffer } from "node:buffer";
 import { writeFile } from "node:fs/promises";
 import { setTimeout as pause } from "node:timers/promises";
-import type { Figure } from "../measurement.ts";
+import type { Measurement } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
-import { createTopicRequest, errorOf, holdGood, produceRequest } from "../kafka_frames.ts";
-import { makeBatch, textValue } from "../payloads.ts";
+import { assertSuccess, createTopicRequest, errorCodeOf, produceRequest } from "../kafka_frames.ts";
+import { createBatch, textValue } from "../payloads.ts";
 import { outputOf } from "../peers/load_tools.ts";
 import {
   createStream,
@@ -22,9 +22,9 @@ import {
   streamLeader,
 } from "../peers/nats.ts";
 import { startCluster } from "../peers/sentinel_cluster.ts";
-import { comparisonOf, measureInTurn } from "../rounds.ts";
+import { comparisonOf, measureInterleaved } from "../rounds.ts";
 import { ROOT } from "../runtime.ts";
-import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, type Workload } from "../workload.ts";
 
 const WORKLOAD = "nats-cluster";
 const NODES = 3;
@@ -64,29 +64,29 @@ export const natsCluster: Workload = {
   },
 };
 
-async function compare({ directory, progress }: BenchContext, sentinel: Cluster): Promise<Figure[]> {
+async function compare({ directory, progress }: BenchContext, sentinel: Cluster): Promise<Measurement[]> {
   const name = `NATS ${await natsVersion()}`;
   await outputOf("cc", ["-O2", "-o", `${directory}/load`, `${ROOT}bench/peers/random_requests.c`]);
   await using unsynced = await startNats(`${directory}/nats-default`, NODES, false);
   await using synced = await startNats(`${directory}/nats-always`, NODES, true);
   const clusters = [jetStreamCluster(unsynced), jetStreamCluster(synced), sentinel];
-  const figures: Figure[] = [];
+  const measurements: Measurement[] = [];
   for (const partitions of PARTITION_COUNTS) {
     progress(`${partitions} partitions`);
     for (const cluster of clusters) await cluster.create(partitions);
-    const [defaults, always, ours] = await measureInTurn(
+    const [defaults, always, ours] = await measureInterleaved(
       ROUNDS,
       clusters.map((cluster) => () => recordsPerSecond(directory, cluster, partitions)),
     );
     const named = (level: string, beside: string) => {
       return { workload: WORKLOAD, figure: `${level}_${partitions}p_records_per_s`, unit: "1/s", beside };
     };
-    figures.push(
-      besideFigure(named("default", `${name}, defaults`), comparisonOf(defaults!, ours!)),
-      besideFigure(named("fsync", `${name}, sync_interval: always`), comparisonOf(always!, ours!)),
+    measurements.push(
+      withBaseline(named("default", `${name}, defaults`), comparisonOf(defaults!, ours!)),
+      withBaseline(named("fsync", `${name}, sync_interval: always`), comparisonOf(always!, ours!)),
     );
   }
-  return figures;
+  return measurements;
 }
 
 /** Runs one round. A round with failed requests, which a leader change causes, is repeated up to twice. */
@@ -119,12 +119,12 @@ async function loadPlan(cluster: Cluster, partitions: number): Promise<Uint8Arra
 }
 
 function sentinelCluster({ platform }: BenchContext, ports: readonly number[]): Cluster {
-  const batch = makeBatch(1, VALUE_BYTES).bytes;
+  const batch = createBatch(1, VALUE_BYTES).bytes;
   const request = (partitions: number, partition: number) => produceRequest(`bench-${partitions}`, partition, batch);
   const send = async (port: number, frame: Uint8Array) => {
     const connection = await KafkaConnection.open(platform.network, port);
     try {
-      return await connection.ask(frame);
+      return await connection.send(frame);
     } finally {
       connection.close();
     }
@@ -133,11 +133,14 @@ function sentinelCluster({ platform }: BenchContext, ports: readonly number[]): 
     protocol: "kafka",
     ports,
     async create(partitions) {
-      holdGood("createTopics", await send(ports[0]!, createTopicRequest(`bench-${partitions}`, partitions, {}, NODES)));
+      assertSuccess(
+        "createTopics",
+        await send(ports[0]!, createTopicRequest(`bench-${partitions}`, partitions, {}, NODES)),
+      );
     },
     async leader(partitions, partition) {
       for (const port of ports) {
-        if (errorOf("produce", await send(port, request(partitions, partition))) === 0) return port;
+        if (errorCodeOf("produce", await send(port, request(partitions, partition))) === 0) return port;
       }
       throw new Error(`Partition ${partition} has no leader`);
     },

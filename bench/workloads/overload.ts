@@ -1,8 +1,10 @@
 /**
- * `overload-readers`, `overload-burst`: the broker's memory, and what another client waits for, while one face is overrun.
- * That client writes a small record to a topic of its own and reads it back, over native frames and over HTTP in turn. Its
- * files are not slowed down: what it waits for is the broker, and the load, which is made in the same process.
- * SENTINEL_BENCH_FACES names some faces, with commas.
+ * `overload-readers`, `overload-burst`: overloads the broker through one protocol at a time, and measures its memory
+ * and the latency of an unrelated client. That client produces a small record to its own topic and reads it back,
+ * alternating between native and HTTP reads. Its files are not throttled, so its latency comes from the broker and from
+ * the load generator, which runs in the client's process.
+ *
+ * `SENTINEL_BENCH_PROTOCOLS` selects protocols as a comma-separated list.
  */
 import { equal } from "node:assert/strict";
 import { connect as connectSocket, type Socket } from "node:net";
@@ -16,10 +18,10 @@ import { KafkaConnection } from "../../test/faults/kafka_connection.ts";
 import { HANG_MS_MAX } from "../../test/test_timeout.ts";
 import { openReader, PROTOCOLS } from "../../test/processes/raw_readers.ts";
 import { callGrpc, METHODS } from "../../test/protocols/grpc/grpc_client.ts";
-import type { Figure } from "../measurement.ts";
+import type { Measurement } from "../measurement.ts";
 import { comparisonOf } from "../rounds.ts";
-import { processorMs, residentBytes, startServerProcess } from "../server_process.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { cpuTimeMs, residentBytes, startServerProcess } from "../server_process.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const FULL = { readers: 500, idleMs: 4_000, loadMs: 12_000 };
 const SMOKE = { readers: 2, idleMs: 50, loadMs: 100 };
@@ -38,7 +40,10 @@ async function produce(client: NativeClient, topic: string, value: Uint8Array): 
   return (await client.produce({ topic, partition: 0 }, [recordOf(value)])).acks[0]!.first;
 }
 
-/** One record on a connection of its own. Each resolves to its offset, and fails when it is refused. */
+/**
+ * Each writer produces one record on a new connection. It resolves to the offset, or rejects if the broker rejects the
+ * record.
+ */
 const WRITERS: Readonly<Record<string, (broker: Running, value: Uint8Array<ArrayBuffer>) => Promise<number>>> = {
   async native(broker, value) {
     const client = await broker.connect();
@@ -63,21 +68,25 @@ const WRITERS: Readonly<Record<string, (broker: Running, value: Uint8Array<Array
     );
     return Number(reply!.base_offset);
   },
-  // Not by `fetch`: Bun's has 256 requests under way at most, and the other client's would wait behind these.
+  // Avoid `fetch`: Bun allows at most 256 requests in flight, so the other client's requests would queue behind these.
   async http({ http }, value) {
     const socket = connectSocket(Number(new URL(http).port), "127.0.0.1");
     socket.write(`POST /v1/topics/${TOPIC}/raw HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n`);
     socket.write(`Content-Length: ${value.length}\r\n\r\n`);
     socket.write(value);
-    const answer = (await Array.fromAsync(socket)).join("");
-    return JSON.parse(answer.slice(answer.indexOf("{"), answer.lastIndexOf("}") + 1)).offsets[0][1];
+    const response = (await Array.fromAsync(socket)).join("");
+    return JSON.parse(response.slice(response.indexOf("{"), response.lastIndexOf("}") + 1)).offsets[0][1];
   },
 };
 
-/** It ends by SIGKILL. */
-async function start({ platform: { network, clock }, directory }: BenchContext, face: string, options: object = {}) {
+/** Starts a broker process. Disposing of it sends SIGKILL. */
+async function start(
+  { platform: { network, clock }, directory }: BenchContext,
+  protocol: string,
+  options: object = {},
+) {
   const { addresses, processId, kill } = await startServerProcess("broker", {
-    dataPath: `${directory}/${face}`,
+    dataPath: `${directory}/${protocol}`,
     isQuiet: true,
     ...options,
   });
@@ -104,85 +113,97 @@ async function writeAndRead(broker: Running, isHttp: boolean): Promise<void> {
   equal(records.length, 1);
 }
 
-/** A wait counts for each turn that it makes the client miss. */
+/**
+ * Measures the other client's latency. To correct for coordinated omission, a slow request adds a sample for every
+ * interval that it caused the client to miss.
+ */
 async function watch(broker: Running, durationMs: number) {
   const timesMs: number[] = [];
-  let refused = 0;
-  for (let turn = 0, endMs = performance.now() + durationMs; turn === 0 || performance.now() < endMs; turn++) {
+  let rejected = 0;
+  for (
+    let iteration = 0, endMs = performance.now() + durationMs;
+    iteration === 0 || performance.now() < endMs;
+    iteration++
+  ) {
     const startMs = performance.now();
-    await writeAndRead(broker, turn % 2 === 1).catch(() => refused += 1);
+    await writeAndRead(broker, iteration % 2 === 1).catch(() => rejected += 1);
     for (let ms = performance.now() - startMs; ms > 0; ms -= OTHER_EVERY_MS) timesMs.push(ms);
     await pause(OTHER_EVERY_MS);
   }
-  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, refused };
+  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, refused: rejected };
 }
 
-/** `begin` starts the load, and gives what it does every `everyMs`. */
+/** `begin` starts the load and returns a function that is then called every `everyMs`. */
 async function measure(
   { isSmoke }: BenchContext,
-  { workload, face, broker, everyMs }: { workload: string; face: string; broker: Running; everyMs: number },
-  begin: () => Promise<() => void>,
-): Promise<Figure[]> {
+  { workload, protocol, broker, everyMs }: { workload: string; protocol: string; broker: Running; everyMs: number },
+  startLoad: () => Promise<() => void>,
+): Promise<Measurement[]> {
   const { idleMs, loadMs } = isSmoke ? SMOKE : FULL;
-  // What is made or compiled at first must not count.
+  // Warm up, to exclude topic creation and JIT compilation.
   await watch(broker, idleMs / 4);
   const idle = await watch(broker, idleMs);
   const idleBytes = await residentBytes(broker.processId);
-  let mostBytes = idleBytes;
-  const sampler = setInterval(async () => mostBytes = Math.max(await residentBytes(broker.processId), mostBytes), 100);
-  const timer = setInterval(await begin(), everyMs);
+  let peakBytes = idleBytes;
+  const sampler = setInterval(async () => peakBytes = Math.max(await residentBytes(broker.processId), peakBytes), 100);
+  const timer = setInterval(await startLoad(), everyMs);
   const loaded = await watch(broker, loadMs);
   clearInterval(timer);
   clearInterval(sampler);
   return [
-    loneFigure({ workload, figure: `${face}_added_mb`, unit: "MB", target: BUDGET }, (mostBytes - idleBytes) / 1e6),
-    loneFigure({ workload, figure: `${face}_other_refused`, unit: "" }, loaded.refused),
-    besideFigure(
-      { workload, figure: `${face}_other_p99_ms`, unit: "ms", beside: "idle", target: { of: "ratio", atMost: 5 } },
+    withoutBaseline(
+      { workload, figure: `${protocol}_added_mb`, unit: "MB", target: BUDGET },
+      (peakBytes - idleBytes) / 1e6,
+    ),
+    withoutBaseline({ workload, figure: `${protocol}_other_rejected`, unit: "" }, loaded.refused),
+    withBaseline(
+      { workload, figure: `${protocol}_other_p99_ms`, unit: "ms", beside: "idle", target: { of: "ratio", atMost: 5 } },
       comparisonOf([idle.p99Ms], [loaded.p99Ms]),
     ),
   ];
 }
 
-/** Until it has next to nothing to do for half a second. */
-async function untilCalm({ processId }: Running): Promise<void> {
+/** Waits until the broker has been nearly idle for half a second, or for at most 30 seconds. */
+async function waitUntilIdle({ processId }: Running): Promise<void> {
   for (let tries = 0; tries < 60; tries++) {
-    const beforeMs = await processorMs(processId);
+    const beforeMs = await cpuTimeMs(processId);
     await pause(500);
-    if (await processorMs(processId) - beforeMs <= 20) return;
+    if (await cpuTimeMs(processId) - beforeMs <= 20) return;
   }
 }
 
-async function stalledReaders(context: BenchContext, workload: string, face: string): Promise<Figure[]> {
-  await using broker = await start(context, face);
+async function stalledReaders(context: BenchContext, workload: string, protocol: string): Promise<Measurement[]> {
+  await using broker = await start(context, protocol);
   for (let count = 0; count < 24; count++) await produce(broker.client, TOPIC, new Uint8Array(RECORD_BYTES).fill(0x61));
   const { readers } = context.isSmoke ? SMOKE : FULL;
   const sockets: Socket[] = [];
-  const figures = await measure(context, { workload, face, broker, everyMs: 1_000 }, async () => {
-    while (sockets.length <= readers) sockets.push(await openReader(broker, face, TOPIC, 0));
-    // Until their sockets are full they are readers like any others.
-    if (!context.isSmoke) await untilCalm(broker);
+  const measurements = await measure(context, { workload, protocol, broker, everyMs: 1_000 }, async () => {
+    while (sockets.length <= readers) sockets.push(await openReader(broker, protocol, TOPIC, 0));
+    // The readers only stall once their socket buffers are full.
+    if (!context.isSmoke) await waitUntilIdle(broker);
     return () => sockets[0]!.read(10_000);
   });
   for (const socket of sockets) socket.destroy();
-  return figures;
+  return measurements;
 }
 
-/** The broker is killed in the middle of it; the next one must have each record that was acknowledged. */
-async function burst(context: BenchContext, workload: string, face: string): Promise<Figure[]> {
+/** Kills the broker during the burst, and verifies that the restarted broker has every acknowledged record. */
+async function burst(context: BenchContext, workload: string, protocol: string): Promise<Measurement[]> {
   const sent: Promise<number | null>[] = [];
-  const figures: Figure[] = [];
+  const measurements: Measurement[] = [];
   {
-    await using broker = await start(context, face, { slow: { topic: TOPIC, bytesPerSecond: DISK_BYTES_PER_SECOND } });
+    await using broker = await start(context, protocol, {
+      slow: { topic: TOPIC, bytesPerSecond: DISK_BYTES_PER_SECOND },
+    });
     await broker.client.createTopic(TOPIC);
     const send = () =>
-      WRITERS[face]!(broker, new Uint8Array(new Uint32Array(RECORD_BYTES / 4).fill(sent.length, 0, 1).buffer));
+      WRITERS[protocol]!(broker, new Uint8Array(new Uint32Array(RECORD_BYTES / 4).fill(sent.length, 0, 1).buffer));
     sent.push(send());
     await sent[0];
-    const begin = async () => () => sent.push(send().catch(() => null));
-    figures.push(...await measure(context, { workload, face, broker, everyMs: BURST_EVERY_MS }, begin));
+    const startLoad = async () => () => sent.push(send().catch(() => null));
+    measurements.push(...await measure(context, { workload, protocol, broker, everyMs: BURST_EVERY_MS }, startLoad));
   }
-  await using after = await start(context, face);
+  await using after = await start(context, protocol);
   let kept = 0;
   for (const [number, offset] of (await Promise.all(sent)).entries()) {
     if (offset === null) continue;
@@ -190,40 +211,40 @@ async function burst(context: BenchContext, workload: string, face: string): Pro
     equal(
       new Uint32Array(Uint8Array.from(records[0]!.value!.subarray(0, 4)).buffer)[0],
       number,
-      `lost: offset ${offset}`,
+      `The acknowledged record at offset ${offset} was lost`,
     );
     kept += 1;
   }
   const megabytes = (what: string, count: number) =>
-    loneFigure({ workload, figure: `${face}_${what}_mb`, unit: "MB" }, count * RECORD_BYTES / 1e6);
-  return [...figures, megabytes("offered", sent.length), megabytes("acknowledged_and_kept", kept)];
+    withoutBaseline({ workload, figure: `${protocol}_${what}_mb`, unit: "MB" }, count * RECORD_BYTES / 1e6);
+  return [...measurements, megabytes("offered", sent.length), megabytes("acknowledged_and_kept", kept)];
 }
 
-function onFaces(name: string, summary: string, faces: object, runOne: typeof burst): Workload {
+function perProtocol(name: string, summary: string, protocols: object, runOne: typeof burst): Workload {
   return {
     name,
     summary,
     async run(context) {
-      const figures: Figure[] = [];
-      const named = process.env["SENTINEL_BENCH_FACES"]?.split(",") ?? Object.keys(faces);
-      for (const face of named.slice(0, context.isSmoke ? 1 : undefined)) {
-        context.progress(face);
-        figures.push(...await runOne(context, name, face));
+      const measurements: Measurement[] = [];
+      const named = process.env["SENTINEL_BENCH_PROTOCOLS"]?.split(",") ?? Object.keys(protocols);
+      for (const protocol of named.slice(0, context.isSmoke ? 1 : undefined)) {
+        context.progress(protocol);
+        measurements.push(...await runOne(context, name, protocol));
       }
-      return figures;
+      return measurements;
     },
   };
 }
 
-export const overloadReaders: Workload = onFaces(
+export const overloadReaders: Workload = perProtocol(
   "overload-readers",
-  "500 connections that never read and one at 10 kB/s, on each face",
+  "500 connections that never read and one that reads 10 kB/s, for each protocol",
   PROTOCOLS,
   stalledReaders,
 );
-export const overloadBurst: Workload = onFaces(
+export const overloadBurst: Workload = perProtocol(
   "overload-burst",
-  "ten times what a disk of 10 MB/s takes, on each face",
+  "100 MB/s offered to a disk that writes 10 MB/s, for each protocol",
   WRITERS,
   burst,
 );

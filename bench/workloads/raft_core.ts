@@ -1,6 +1,6 @@
 /**
- * `raft-core`: what Raft itself costs, without disk, network and records. Three replicas in one process pass messages by hand;
- * the log is the one of the tests.
+ * `raft-core`: measures the overhead of Raft without disk, network or records. Three replicas in one process exchange
+ * messages directly and use the in-memory log of the tests.
  */
 import process from "node:process";
 import type { ReplicaId } from "../../src/base/ids.ts";
@@ -8,17 +8,17 @@ import { RaftGroup } from "../../src/raft/raft_group.ts";
 import { MemoryLog } from "../../test/raft/memory_log.ts";
 import { RaftWorld, type TestNode } from "../../test/raft/raft_world.ts";
 import { median } from "../statistics.ts";
-import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withoutBaseline, type Workload } from "../workload.ts";
 
 const NAME = "raft-core";
 const ROUNDS = 7;
-/** Batches that one sync and one message carry when producers wait together. */
+/** The number of batches that share one sync and one message when producers write concurrently. */
 const GROUP = 64;
 const TICK_MS = 50;
 
 export const raftCore: Workload = {
   name: NAME,
-  summary: "batches a second through three Raft replicas in memory, and what an idle group costs",
+  summary: "batches per second through three in-memory Raft replicas, and the cost of an idle group",
   run(context) {
     const count = context.isSmoke ? 1_000 : 50_000;
     const alone = inRounds(context, () => commitAll(openGroup(), count, 1));
@@ -27,10 +27,13 @@ export const raftCore: Workload = {
     const idleMs = inRounds(context, () => idle(openGroup(), seconds));
     const named = { workload: NAME };
     return Promise.resolve([
-      loneFigure({ ...named, figure: "batches_one_by_one_per_s", unit: "1/s" }, count / alone * 1_000),
-      loneFigure({ ...named, figure: `batches_in_groups_of_${GROUP}_per_s`, unit: "1/s" }, count / together * 1_000),
-      loneFigure({ ...named, figure: "idle_group_us_a_second", unit: "µs" }, idleMs * 1_000 / seconds / 3),
-      loneFigure(
+      withoutBaseline({ ...named, figure: "batches_one_by_one_per_s", unit: "1/s" }, count / alone * 1_000),
+      withoutBaseline(
+        { ...named, figure: `batches_in_groups_of_${GROUP}_per_s`, unit: "1/s" },
+        count / together * 1_000,
+      ),
+      withoutBaseline({ ...named, figure: "idle_group_us_per_s", unit: "µs" }, idleMs * 1_000 / seconds / 3),
+      withoutBaseline(
         { ...named, figure: "idle_group_bytes", unit: "B", target: { of: "value", atMost: 1_024 } },
         bytesOfGroup(20_000),
       ),
@@ -48,7 +51,7 @@ function inRounds({ isSmoke, platform }: BenchContext, run: () => void): number 
   return median(times);
 }
 
-/** Three voters, of which the first leads. */
+/** Creates a group of three voters in which node 1 is the leader. */
 function openGroup(): RaftWorld {
   const world = new RaftWorld({ random: (node) => 100 * node });
   const voters = [1, 2, 3].map((node): ReplicaId => ({ node, incarnation: 0 }));
@@ -60,12 +63,12 @@ function openGroup(): RaftWorld {
 
 function settle(world: RaftWorld): void {
   const nodes: readonly TestNode[] = [...world.nodes.values()];
-  while (world.flight.length > 0 || nodes.some(({ storing, log }) => storing !== null || !log.isSynced)) {
+  while (world.inFlight.length > 0 || nodes.some(({ storing, log }) => storing !== null || !log.isSynced)) {
     for (const node of nodes) {
       if (node.storing !== null) world.storeVote(node);
       if (!node.log.isSynced) world.sync(node);
     }
-    for (const envelope of world.flight.splice(0)) {
+    for (const envelope of world.inFlight.splice(0)) {
       const node = world.nodes.get(envelope.to.node)!;
       if (node.storing !== null) world.storeVote(node);
       world.deliver(envelope);
@@ -88,16 +91,16 @@ function idle(world: RaftWorld, seconds: number): void {
   for (let ticks = seconds * 1_000 / TICK_MS; ticks > 0; ticks--) {
     world.nowMs += TICK_MS;
     for (const node of world.nodes.values()) world.tick(node);
-    for (const envelope of world.flight.splice(0)) world.deliver(envelope);
+    for (const envelope of world.inFlight.splice(0)) world.deliver(envelope);
   }
-  if (world.nodes.get(1)!.group!.epoch !== 1) throw new Error("An idle group has had an election");
+  if (world.nodes.get(1)!.group!.epoch !== 1) throw new Error("An idle group held an election");
 }
 
-/** A follower's group without its log, as the heap grows by many. */
+/** Estimates the memory of a follower's `RaftGroup`, excluding its log, from the heap growth for `count` instances. */
 function bytesOfGroup(count: number): number {
   const voters = [1, 2, 3].map((node): ReplicaId => ({ node, incarnation: 0 }));
   const log = MemoryLog.empty(voters);
-  // Bun tells the size of its heap as of the last collection.
+  // Bun reports the heap size as of the last garbage collection.
   const collect = (): void => (globalThis as { Bun?: { gc(isSynchronous: boolean): void } }).Bun?.gc(true);
   collect();
   const before = process.memoryUsage().heapUsed;

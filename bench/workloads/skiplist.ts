@@ -1,12 +1,12 @@
-/** The seed's benchmarks of the memtable's skip list: time per operation, the making of the pair included. */
+/** Benchmarks of the memtable's skip list. The time per operation includes formatting the key and value. */
 import { SkipList } from "../../src/storage/lsm/skip_list.ts";
 import { KEY_BYTES, PairFormat, shuffledNumbers, VALUE_BYTES } from "../pairs.ts";
 import { median } from "../statistics.ts";
-import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withoutBaseline, type Workload } from "../workload.ts";
 
 const ROUNDS = 7;
 const LOADED = 100_000;
-/** What the reference takes on a machine of this kind, at most. */
+/** The targets: the longest times of a reference implementation on comparable hardware. */
 const PUT_NS_MAX = 749;
 const GET_NS_MAX = 289;
 
@@ -31,7 +31,7 @@ function load(list: SkipList, count: number, numberAt: (at: number) => number): 
 
 export const skiplistPut: Workload = {
   name: "skiplist-put",
-  summary: "ascending pairs of 13 + 15 bytes into a fresh skip list, and what an entry takes beside them",
+  summary: "ascending puts of 13 + 15 bytes into a new skip list, and the memory overhead per entry",
   async run(context) {
     const count = context.isSmoke ? 10_000 : 1_000_000;
     let list = new SkipList(0);
@@ -41,8 +41,8 @@ export const skiplistPut: Workload = {
     });
     const named = { workload: "skiplist-put", unit: "ns" };
     return [
-      loneFigure({ ...named, figure: "put_ns", target: { of: "value", atMost: PUT_NS_MAX } }, ns),
-      loneFigure(
+      withoutBaseline({ ...named, figure: "put_ns", target: { of: "value", atMost: PUT_NS_MAX } }, ns),
+      withoutBaseline(
         { ...named, figure: "overhead_bytes", unit: "B", target: { of: "value", atMost: 40 } },
         list.arenaBytes / count - KEY_BYTES - VALUE_BYTES,
       ),
@@ -52,7 +52,7 @@ export const skiplistPut: Workload = {
 
 export const skiplistGet: Workload = {
   name: "skiplist-get",
-  summary: "lookups in the order of the keys, all hits, in a skip list of 100,000 pairs",
+  summary: "lookups of existing keys in ascending order, in a skip list of 100,000 pairs",
   async run(context) {
     const count = context.isSmoke ? 10_000 : 2_000_000;
     const list = new SkipList(LOADED * 80);
@@ -64,13 +64,13 @@ export const skiplistGet: Workload = {
     });
     if (found === 0) throw new Error("The lookups found nothing");
     const named = { workload: "skiplist-get", figure: "get_ns", unit: "ns" };
-    return [loneFigure({ ...named, target: { of: "value", atMost: GET_NS_MAX } }, ns)];
+    return [withoutBaseline({ ...named, target: { of: "value", atMost: GET_NS_MAX } }, ns)];
   },
 };
 
 export const skiplistRandom: Workload = {
   name: "skiplist-random",
-  summary: "puts and lookups in an order that jumps, in a skip list that grows to 500,000 pairs",
+  summary: "random-order puts and lookups in a skip list that grows to 500,000 pairs",
   async run(context) {
     const count = context.isSmoke ? 10_000 : 500_000;
     const numbers = shuffledNumbers(count);
@@ -87,8 +87,8 @@ export const skiplistRandom: Workload = {
     if (found === 0) throw new Error("The lookups found nothing");
     const named = { workload: "skiplist-random", unit: "ns" };
     return [
-      loneFigure({ ...named, figure: "put_ns" }, putNs),
-      loneFigure({ ...named, figure: "get_ns" }, getNs),
+      withoutBaseline({ ...named, figure: "put_ns" }, putNs),
+      withoutBaseline({ ...named, figure: "get_ns" }, getNs),
     ];
   },
 };

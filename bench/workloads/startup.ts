@@ -1,21 +1,21 @@
 /**
- * `start-up`: from the start of the program to its first acknowledged record, beside a program that only starts; the
- * memory that an idle broker holds; and the same for a broker inside this process, as test suites use it.
+ * `start-up`: measures the time from process launch to the first acknowledged record, compared with an empty program,
+ * and the memory of an idle broker. Also measures the startup time of an in-process broker, as test suites use it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import process from "node:process";
-import type { Figure } from "../measurement.ts";
-import { askOnce, httpRequest } from "../http_client.ts";
+import type { Measurement } from "../measurement.ts";
+import { httpRequest, sendHttpRequest } from "../http_client.ts";
 import { compareInRounds } from "../rounds.ts";
 import { commandFor, loadAdapter, ROOT } from "../runtime.ts";
 import { residentBytes } from "../server_process.ts";
 import { median } from "../statistics.ts";
-import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
-/** A start takes tens of milliseconds; one that takes this long does not come. */
+/** Startup takes tens of milliseconds, so a broker that needs this long is assumed to hang. */
 const START_MS_MAX = 30_000;
-/** After its start an idle broker gives memory back; how much it then holds is what an operator sees. */
+/** An idle broker releases memory after startup. Wait for that, to measure the value that an operator sees. */
 const IDLE_MS = 1_000;
 const PRODUCE = httpRequest(
   "POST",
@@ -26,10 +26,11 @@ const PRODUCE = httpRequest(
 
 export const startUp: Workload = {
   name: "start-up",
-  summary: "program start to first acknowledged record, idle memory, startBroker in this process; beside a bare start",
+  summary:
+    "time to the first acknowledged record (new process and in-process) and idle memory, compared with a bare runtime",
   async run(context) {
-    // First: what it finds must be as new to this process as it is to a test suite.
-    const figures = await measureInProcess(context);
+    // Run this first, while this process is as cold as that of a test suite.
+    const measurements = await measureInProcess(context);
     const { name, command } = brokerCommand(context);
     const idleMegabytes: number[] = [];
     let start = 0;
@@ -42,30 +43,32 @@ export const startUp: Workload = {
       workload: "start-up",
       figure: `${name}_first_ack_ms`,
       unit: "ms",
-      beside: "the runtime's bare start",
+      beside: "bare runtime",
     };
     const isBinary = name === "binary";
-    figures.push(
-      besideFigure({ ...named, ...(isBinary ? { target: { of: "value", atMost: 150 } as const } : {}) }, comparison),
-      loneFigure({
+    measurements.push(
+      withBaseline({ ...named, ...(isBinary ? { target: { of: "value", atMost: 150 } as const } : {}) }, comparison),
+      withoutBaseline({
         workload: "start-up",
         figure: `${name}_idle_mb`,
         unit: "MB",
         ...(isBinary ? { target: { of: "value", atMost: 80 } as const } : {}),
       }, median(idleMegabytes)),
     );
-    return figures;
+    return measurements;
   },
 };
 
-/** The compiled binary on Bun (`SENTINEL_BINARY`, or `dist/sentinel`), where there is one; else the program from source. */
+/** Uses the compiled binary (`SENTINEL_BINARY` or `dist/sentinel`) on Bun if it exists, and otherwise the source. */
 function brokerCommand(context: BenchContext): { readonly name: string; readonly command: readonly string[] } {
   const binary = process.env["SENTINEL_BINARY"] ?? `${ROOT}dist/sentinel`;
   if (context.runtime === "bun" && existsSync(binary)) return { name: "binary", command: [binary] };
   return { name: "source", command: commandFor(`adapters/${context.runtime}/main.ts`, []) };
 }
 
-/** The binary's own `--help` starts nothing but the runtime and the command line; from source it is an empty program. */
+/**
+ * Times the baseline: the binary's `--help`, which loads only the runtime and the CLI, or an empty program from source.
+ */
 async function startBare({ platform }: BenchContext, command: readonly string[]): Promise<number> {
   const [program, ...args] = command.length === 1 ? [...command, "--help"] : commandFor("bench/servers/nothing.ts", []);
   const startMs = platform.clock.monotonicMs();
@@ -73,7 +76,7 @@ async function startBare({ platform }: BenchContext, command: readonly string[])
   return platform.clock.monotonicMs() - startMs;
 }
 
-/** Milliseconds to the first acknowledged record, over a data directory that is not there yet. */
+/** Starts a broker on a new data directory and returns the milliseconds until its first acknowledged record. */
 async function startBroker(
   context: BenchContext,
   command: readonly string[],
@@ -97,7 +100,7 @@ async function startBroker(
   const child = spawn(program!, [...args, ...flags], { stdio: ["ignore", "ignore", "inherit"] });
   try {
     const port = await readyHttpPort(context, child, readyPath, startMs);
-    await askOnce(network, port, PRODUCE);
+    await sendHttpRequest(network, port, PRODUCE);
     const elapsedMs = clock.monotonicMs() - startMs;
     if (!context.isSmoke) await new Promise<void>((resolve) => void setTimeout(resolve, IDLE_MS));
     idleMegabytes.push(await residentBytes(child.pid!) / 1e6);
@@ -108,7 +111,7 @@ async function startBroker(
   }
 }
 
-/** Looks for the ready file every millisecond; a start that fails ends the wait. */
+/** Polls for the ready file every millisecond. Throws if the broker exits or times out. */
 async function readyHttpPort(
   { platform }: BenchContext,
   child: ChildProcess,
@@ -117,9 +120,11 @@ async function readyHttpPort(
 ): Promise<number> {
   while (!existsSync(readyPath)) {
     if (child.exitCode !== null || child.signalCode !== null) {
-      throw new Error(`The broker ended with ${child.exitCode}`);
+      throw new Error(`The broker exited with code ${child.exitCode}`);
     }
-    if (platform.clock.monotonicMs() - startMs > START_MS_MAX) throw new Error("The broker did not become ready");
+    if (platform.clock.monotonicMs() - startMs > START_MS_MAX) {
+      throw new Error(`The broker did not become ready within ${START_MS_MAX} ms`);
+    }
     await new Promise<void>((resolve) => void setTimeout(resolve, 1));
   }
   const ready = JSON.parse(readFileSync(readyPath, "utf8")) as { readonly http: string };
@@ -133,20 +138,20 @@ function exitOf(child: ChildProcess): Promise<void> {
 
 type StartBroker = (options: { memory: boolean }) => Promise<AsyncDisposable & { readonly http: string }>;
 
-async function measureInProcess({ platform, isSmoke }: BenchContext): Promise<Figure[]> {
+async function measureInProcess({ platform, isSmoke }: BenchContext): Promise<Measurement[]> {
   const { clock, network } = platform;
   const start = (await loadAdapter("testing"))["startBroker"] as StartBroker;
   const measured: number[] = [];
   for (let round = 0; round < (isSmoke ? 2 : 20); round++) {
     const startMs = clock.monotonicMs();
     await using broker = await start({ memory: true });
-    await askOnce(network, Number(new URL(broker.http).port), PRODUCE);
+    await sendHttpRequest(network, Number(new URL(broker.http).port), PRODUCE);
     measured.push(clock.monotonicMs() - startMs);
   }
   const target = { of: "value", atMost: 30 } as const;
   const named = { workload: "start-up", unit: "ms", target };
   return [
-    loneFigure({ ...named, figure: "in_process_first_ack_cold_ms" }, measured[0]!),
-    loneFigure({ ...named, figure: "in_process_first_ack_ms" }, median(measured)),
+    withoutBaseline({ ...named, figure: "in_process_first_ack_cold_ms" }, measured[0]!),
+    withoutBaseline({ ...named, figure: "in_process_first_ack_ms" }, median(measured)),
   ];
 }

@@ -1,4 +1,7 @@
-/** `bucket`: 20 GB through a broker that keeps 1 GB, then all of it read by Kafka's Fetch, in turns with plain GETs. */
+/**
+ * `tiered-storage`: writes 20 GB through a broker that retains 1 GB locally, and then reads everything back with Kafka
+ * Fetch requests. The reads alternate with the baseline, which is a plain GET from the object store.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
@@ -11,20 +14,20 @@ import { installSeaweed, Seaweed } from "../../test/tiered_storage/seaweed.ts";
 import { addressOf, type BrokerProcess, startBroker } from "../../test/processes/broker_process.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { KafkaConnection } from "../kafka_connection.ts";
-import { createTopicRequest, fetchRequest, holdGood, produceRequest } from "../kafka_frames.ts";
-import { processorMs, residentBytes } from "../server_process.ts";
-import { besideFigure, loneFigure, type Workload } from "../workload.ts";
+import { assertSuccess, createTopicRequest, fetchRequest, produceRequest } from "../kafka_frames.ts";
+import { cpuTimeMs, residentBytes } from "../server_process.ts";
+import { withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const RECORDS = 1_000;
-/** Of 250 MB. The variable takes whole numbers from 2 on. */
+/** Each segment is 250 MB. The environment variable must be an integer of at least 2. */
 const SEGMENTS = 4 * Number(process.env["SENTINEL_BENCH_BUCKET_GB"] ?? 20);
 const LOCAL_SEGMENTS = 4;
 
-export const bucket: Workload = {
-  name: "bucket",
-  summary: "20 GB through 1 GB of local retention into SeaweedFS, and back; beside the store's own speed. Minutes",
+export const tieredStorage: Workload = {
+  name: "tiered-storage",
+  summary: "20 GB written to SeaweedFS with 1 GB of local retention and read back, compared with plain GETs; minutes",
   async run({ platform: { network, clock }, directory, isSmoke, progress }) {
-    // It needs SeaweedFS, and gigabytes.
+    // This workload needs SeaweedFS and gigabytes of disk space, so it has no smoke run.
     if (isSmoke) return [];
     await using store = await Seaweed.start(installSeaweed(`${ROOT}/.interop`), `${directory}/store`);
     const dataPath = `${directory}/data`;
@@ -34,41 +37,41 @@ export const bucket: Workload = {
       args: ["--bucket", "s3://logs/b"],
     });
     const kafka = await KafkaConnection.open(network, addressOf(broker.binary).port);
-    // The store would compress anything else.
+    // Use random values, because the object store would compress anything else.
     const records = Array.from({ length: RECORDS }, () => ({ key: null, value: randomBytes(991), headers: [] }));
     const batch = buildRecordBatch(records, { nowMs: clock.nowMs() }).bytes;
     const batches = 250;
     const segmentBytes = batches * batch.length;
     const config = { "segment.bytes": `${segmentBytes}`, "local.retention.bytes": `${LOCAL_SEGMENTS * segmentBytes}` };
-    holdGood("createTopics", await kafka.ask(createTopicRequest("bench", 1, config)));
+    assertSuccess("createTopics", await kafka.send(createTopicRequest("bench", 1, config)));
     const resident = { write: [] as number[], read: [] as number[] };
     let diskBytes = 0;
-    const note = async (phase: "write" | "read"): Promise<void> => {
+    const sample = async (phase: "write" | "read"): Promise<void> => {
       const count = resident[phase].push(await residentBytes(broker.pid) / 1e6);
-      diskBytes = Math.max(diskBytes, await bytesBelow(dataPath));
+      diskBytes = Math.max(diskBytes, await directoryBytes(dataPath));
       progress(`${phase}: ${count} of ${SEGMENTS} segments, ${resident[phase].at(-1)!.toFixed(0)} MB resident`);
     };
 
     const produce = produceRequest("bench", 0, batch);
     for (let segment = 0; segment < SEGMENTS; segment += 1) {
-      for (let at = 0; at < batches; at += 1) holdGood("produce", await kafka.ask(produce));
-      await note("write");
-      // The broker holds no producer back for the bucket's sake.
+      for (let at = 0; at < batches; at += 1) assertSuccess("produce", await kafka.send(produce));
+      await sample("write");
+      // The broker does not throttle producers when uploads lag, so wait for the uploads here.
       while (await uploadedBytes(broker) < (segment - 2) * segmentBytes) await pause(200);
     }
     while (await uploadedBytes(broker) < (SEGMENTS - 1) * segmentBytes) await pause(200);
 
     const keys = (await store.bucket("b").list("topics/", null)).objects.filter(({ key }) => key.endsWith(".log"));
-    const turns: { ourMs: number; storeMs: number }[] = [];
+    const rounds: { ourMs: number; storeMs: number }[] = [];
     const consumer = await network.connect(addressOf(broker.binary));
-    const beganMs = await processorMs(broker.pid);
+    const cpuBeforeMs = await cpuTimeMs(broker.pid);
     for (let segment = 0; segment < SEGMENTS; segment += 1) {
       const startMs = clock.monotonicMs();
       await readBatches(consumer, batch, segment * batches, (segment + 1) * batches);
       const middleMs = clock.monotonicMs();
-      // Those on the disk say nothing of the bucket.
+      // Segments that are still on the local disk do not measure tiered storage.
       if (segment < SEGMENTS - LOCAL_SEGMENTS - 1) {
-        // One that is far away, so that neither finds in memory what the other has read.
+        // Read a distant segment, so that neither side benefits from data that the other has just cached.
         const { body } = await store.fetch(`logs/b/${keys[(segment + SEGMENTS / 2) % keys.length]!.key}`);
         let bytes = 0;
         for await (const chunk of body!) {
@@ -76,21 +79,21 @@ export const bucket: Workload = {
           if (chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
         }
         assert.equal(bytes, segmentBytes);
-        turns.push({ ourMs: middleMs - startMs, storeMs: clock.monotonicMs() - middleMs });
+        rounds.push({ ourMs: middleMs - startMs, storeMs: clock.monotonicMs() - middleMs });
       }
-      await note("read");
+      await sample("read");
     }
     kafka.close();
     consumer.close();
 
     const speed = (of: "ourMs" | "storeMs") =>
-      turns.length * segmentBytes / 1e3 / turns.reduce((sum, turn) => sum + turn[of], 0);
-    const ratios = turns.map(({ ourMs, storeMs }) => storeMs / ourMs).sort((left, right) => left - right);
-    const lone = (figure: string, unit: string, value: number) =>
-      loneFigure({ workload: "bucket", figure, unit }, value);
+      rounds.length * segmentBytes / 1e3 / rounds.reduce((sum, round) => sum + round[of], 0);
+    const ratios = rounds.map(({ ourMs, storeMs }) => storeMs / ourMs).sort((left, right) => left - right);
+    const measurement = (figure: string, unit: string, value: number) =>
+      withoutBaseline({ workload: "tiered-storage", figure, unit }, value);
     return [
-      besideFigure({
-        workload: "bucket",
+      withBaseline({
+        workload: "tiered-storage",
         figure: "read_mb_per_s",
         unit: "MB/s",
         beside: "GET of a segment",
@@ -101,44 +104,47 @@ export const bucket: Workload = {
         ratio: ratios[ratios.length >> 1]!,
         ratioRange: [ratios[0]!, ratios.at(-1)!],
       }),
-      lone(
-        "read_processor_ms_per_gb",
+      measurement(
+        "read_cpu_ms_per_gb",
         "ms",
-        (await processorMs(broker.pid) - beganMs) / (SEGMENTS * segmentBytes / 1e9),
+        (await cpuTimeMs(broker.pid) - cpuBeforeMs) / (SEGMENTS * segmentBytes / 1e9),
       ),
-      lone("disk_max_mb", "MB", diskBytes / 1e6),
+      measurement("disk_max_mb", "MB", diskBytes / 1e6),
       ...Object.entries(resident).flatMap(([phase, sizes]) => [
-        lone(`${phase}_resident_first_quarter_mb`, "MB", Math.max(...sizes.slice(0, SEGMENTS / 4))),
-        lone(`${phase}_resident_last_quarter_mb`, "MB", Math.max(...sizes.slice(-SEGMENTS / 4))),
+        measurement(`${phase}_resident_first_quarter_mb`, "MB", Math.max(...sizes.slice(0, SEGMENTS / 4))),
+        measurement(`${phase}_resident_last_quarter_mb`, "MB", Math.max(...sizes.slice(-SEGMENTS / 4))),
       ]),
     ];
   },
 };
 
 /**
- * Fetches the copies of `batch` with these numbers, one at a time, and compares each byte. Answers are not put together:
- * this process shares its cores with the broker and the store.
+ * Fetches the batches numbered `from` up to `to` one at a time, and verifies every byte against `batch`. Response
+ * chunks are not concatenated, to save CPU: this process shares its cores with the broker and the object store.
  */
 async function readBatches(connection: Connection, batch: Uint8Array, from: number, to: number): Promise<void> {
-  const due = Buffer.from(batch);
-  const ask = (at: number) => connection.write([fetchRequest("bench", 0, at * RECORDS, 2 ** 20)]);
-  await ask(from);
+  const expected = Buffer.from(batch);
+  const sendFetch = (at: number) => connection.write([fetchRequest("bench", 0, at * RECORDS, 2 ** 20)]);
+  await sendFetch(from);
   for (let at = from; at < to; at += 1) {
     const chunks = [(await connection.read())!];
     const frameBytes = 4 + Buffer.from(chunks[0]!.subarray(0, 4)).readInt32BE(0);
     for (let bytes = chunks[0]!.length; bytes < frameBytes; bytes += chunks.at(-1)!.length) {
       chunks.push((await connection.read())!);
     }
-    // As Kafka's clients: the next fetch is under way while they look at this one.
-    if (at + 1 < to) await ask(at + 1);
-    due.writeBigInt64BE(BigInt(at * RECORDS), 0);
-    due.writeInt32BE(0, 12);
-    let position = due.length - frameBytes;
-    assert.ok(position < 0, `the answer for batch ${at} has ${frameBytes} bytes`);
+    // Like Kafka's clients, send the next fetch before processing this response.
+    if (at + 1 < to) await sendFetch(at + 1);
+    expected.writeBigInt64BE(BigInt(at * RECORDS), 0);
+    expected.writeInt32BE(0, 12);
+    let position = expected.length - frameBytes;
+    assert.ok(position < 0, `The response for batch ${at} is too short: ${frameBytes} bytes`);
     for (const chunk of chunks) {
       const part = chunk.subarray(Math.max(0, -position));
       position += chunk.length;
-      assert.ok(due.subarray(position - part.length, position).equals(part), `batch ${at} differs`);
+      assert.ok(
+        expected.subarray(position - part.length, position).equals(part),
+        `Batch ${at} differs from the produced batch`,
+      );
       connection.recycle(chunk);
     }
   }
@@ -149,7 +155,7 @@ async function uploadedBytes({ http }: BrokerProcess): Promise<number> {
   return Number(/^sentinel_bucket_uploaded_bytes_total (\d+)/m.exec(metrics)![1]);
 }
 
-async function bytesBelow(directory: string): Promise<number> {
+async function directoryBytes(directory: string): Promise<number> {
   let bytes = 0;
   for (const name of await readdir(directory, { recursive: true })) {
     bytes += await stat(`${directory}/${name}`).then(({ size }) => size, () => 0);

@@ -6,11 +6,11 @@ const NAMES = ["log-append", "http-produce", "soak"];
 const parse = (...args: string[]) => parseBenchArguments(args, NAMES, ["soak"]);
 const NOTHING = { workloads: [], isSmoke: false, isJson: false, outPath: null, tablePath: null };
 
-test("parseBenchArguments() without arguments asks for nothing", () => {
+test("parseBenchArguments() selects nothing without arguments", () => {
   assert.deepEqual(parse(), NOTHING);
 });
 
-test("parseBenchArguments() takes names, flags and files in any order", () => {
+test("parseBenchArguments() accepts workloads, flags and files in any order", () => {
   assert.deepEqual(parse("--json", "soak", "--out", "r.jsonl", "log-append"), {
     ...NOTHING,
     workloads: ["soak", "log-append"],
@@ -20,14 +20,14 @@ test("parseBenchArguments() takes names, flags and files in any order", () => {
   assert.deepEqual(parse("--table=r.jsonl"), { ...NOTHING, tablePath: "r.jsonl" });
 });
 
-test("parseBenchArguments() all leaves out what runs for minutes; --smoke alone is everything", () => {
+test("parseBenchArguments() excludes long workloads from all, and selects every workload for a bare --smoke", () => {
   assert.deepEqual(parse("all"), { ...NOTHING, workloads: ["log-append", "http-produce"] });
   assert.deepEqual(parse("--smoke"), { ...NOTHING, workloads: NAMES, isSmoke: true });
   assert.deepEqual(parse("--smoke", "soak"), { ...NOTHING, workloads: ["soak"], isSmoke: true });
 });
 
-test("parseBenchArguments() names what is unknown", () => {
-  assert.deepEqual(parse("log-apend"), { fault: "There is no workload log-apend" });
-  assert.ok("fault" in parse("--fast"));
-  assert.ok("fault" in parse("--out"));
+test("parseBenchArguments() returns an error for an unknown workload, an unknown flag or a missing value", () => {
+  assert.deepEqual(parse("log-apend"), { error: "Unknown workload: log-apend" });
+  assert.ok("error" in parse("--fast"));
+  assert.ok("error" in parse("--out"));
 });

@@ -6,7 +6,7 @@ import type { ServerProcess } from "../../bench/server_process.ts";
 import type { BenchContext } from "../../bench/workload.ts";
 import { currentPlatform } from "../adapters/current.ts";
 
-/** A server that is this very process, and a client of it that needs nobody. */
+/** Returns a stub server that points at this process, and a client that does no I/O. */
 function stubServer(): {
   readonly server: ServerProcess;
   readonly clients: { exchange(): Promise<void>; close(): void }[];
@@ -30,30 +30,30 @@ const context = (): BenchContext => ({
   directory: "/nowhere",
   progress: () => {},
 });
-// A power of two: scaling by it changes no digit of a ratio.
+// The record count is a power of two, so that scaling by it adds no rounding error to the ratio.
 const NAMES = { workload: "w", prefix: "single_", beside: "nothing", records: 8 };
 
-test("compareServers() tells records a second beside the limit's, and closes all clients", async () => {
-  const limit = stubServer();
-  const ours = stubServer();
-  const figures = await compareServers(
+test("compareServers() reports records per second relative to the baseline and closes all clients", async () => {
+  const baseline = stubServer();
+  const subject = stubServer();
+  const measurements = await compareServers(
     context(),
     { ...NAMES, target: { of: "ratio", atLeast: 0.000_001 } },
-    limit,
-    ours,
+    baseline,
+    subject,
   );
-  const rate = figures[0]!;
+  const rate = measurements[0]!;
   assert.equal(rate.figure, "single_records_per_s");
   assert.equal(rate.ratio, rate.value / rate.besideValue!);
   assert.equal(rate.target, "ratio ≥ 0.000001: yes");
-  for (const cost of figures.slice(1)) assert.equal(cost.figure, "single_server_us_per_record");
-  assert.deepEqual([limit.closed, ours.closed], [1, 1]);
+  for (const cost of measurements.slice(1)) assert.equal(cost.figure, "single_server_us_per_record");
+  assert.deepEqual([baseline.closed, subject.closed], [1, 1]);
 });
 
 test("compareServers() closes all clients when a request fails", async () => {
-  const limit = stubServer();
-  const ours = stubServer();
-  ours.clients[0]!.exchange = () => Promise.reject(new Error("refused"));
-  await assert.rejects(compareServers(context(), NAMES, limit, ours), /refused/);
-  assert.deepEqual([limit.closed, ours.closed], [1, 1]);
+  const baseline = stubServer();
+  const subject = stubServer();
+  subject.clients[0]!.exchange = () => Promise.reject(new Error("request failed"));
+  await assert.rejects(compareServers(context(), NAMES, baseline, subject), /request failed/);
+  assert.deepEqual([baseline.closed, subject.closed], [1, 1]);
 });

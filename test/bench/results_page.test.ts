@@ -6,13 +6,13 @@ import { verdictOf } from "../../bench/page/comparison.ts";
 import { formatResults, mergeResults, parseResults, type RecordedResult } from "../../bench/page/results_file.ts";
 import { renderResults, RESULTS_PATH } from "../../bench/page/results_page.ts";
 import { ROOT } from "../../bench/runtime.ts";
-import { loneFigure } from "../../bench/workload.ts";
+import { withoutBaseline } from "../../bench/workload.ts";
 
 const STORED = parseResults(await readFile(RESULTS_PATH, "utf8"));
 
 function result(workload: string, figure: string, value: number, runtime = "bun 1.4.4"): RecordedResult {
   const origin = { runtime, commit: "abc1234", machine: "AMD EPYC, 2 cores, linux x64", date: "2026-01-02" };
-  return { ...loneFigure({ workload, figure, unit: "MB" }, value), ...origin };
+  return { ...withoutBaseline({ workload, figure, unit: "MB" }, value), ...origin };
 }
 
 test("RESULTS.md and the charts are up to date with results.jsonl", async () => {

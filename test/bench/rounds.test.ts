@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compareInRounds, measureInTurn } from "../../bench/rounds.ts";
+import { compareInRounds, measureInterleaved } from "../../bench/rounds.ts";
 
-/** Gives the values one after the other and notes each call. */
+/** Returns a measurement that yields `values` in order and records each call in `calls`. */
 function scripted(name: string, values: number[], calls: string[]): () => Promise<number> {
   return () => {
     calls.push(name);
@@ -10,30 +10,34 @@ function scripted(name: string, values: number[], calls: string[]): () => Promis
   };
 }
 
-test("compareInRounds() measures in turn, after one uncounted round", async () => {
+test("compareInRounds() alternates between baseline and subject after one warm-up round", async () => {
   const calls: string[] = [];
-  const limit = scripted("limit", [1, 10, 20, 40], calls);
-  const ours = scripted("ours", [1, 5, 18, 10], calls);
-  const found = await compareInRounds(3, limit, ours);
-  assert.deepEqual(calls, ["limit", "ours", "limit", "ours", "limit", "ours", "limit", "ours"]);
+  const baseline = scripted("baseline", [1, 10, 20, 40], calls);
+  const subject = scripted("subject", [1, 5, 18, 10], calls);
+  const found = await compareInRounds(3, baseline, subject);
+  assert.deepEqual(calls, ["baseline", "subject", "baseline", "subject", "baseline", "subject", "baseline", "subject"]);
   assert.deepEqual(found, { value: 10, besideValue: 20, ratio: 0.5, ratioRange: [0.25, 0.9] });
 });
 
-test("compareInRounds() takes the ratio inside a round: a machine that slows down does not count", async () => {
-  const found = await compareInRounds(3, scripted("limit", [0, 100, 50, 10], []), scripted("ours", [0, 80, 40, 8], []));
+test("compareInRounds() computes ratios within each round, so a machine slowdown cancels out", async () => {
+  const found = await compareInRounds(
+    3,
+    scripted("baseline", [0, 100, 50, 10], []),
+    scripted("subject", [0, 80, 40, 8], []),
+  );
   assert.equal(found.ratio, 0.8);
 });
 
-test("compareInRounds() of a single round has no uncounted one", async () => {
+test("compareInRounds() skips the warm-up for a single round", async () => {
   const calls: string[] = [];
-  const found = await compareInRounds(1, scripted("limit", [4], calls), scripted("ours", [3], calls));
-  assert.deepEqual(calls, ["limit", "ours"]);
+  const found = await compareInRounds(1, scripted("baseline", [4], calls), scripted("subject", [3], calls));
+  assert.deepEqual(calls, ["baseline", "subject"]);
   assert.equal(found.ratio, 0.75);
 });
 
-test("measureInTurn() gives what each measurement found, round by round", async () => {
+test("measureInterleaved() returns the per-round results of each measurement", async () => {
   const calls: string[] = [];
-  const places = ["a", "b", "c"].map((name, at) => scripted(name, [0, at + 1, at + 11], calls));
-  assert.deepEqual(await measureInTurn(2, places), [[1, 11], [2, 12], [3, 13]]);
+  const measures = ["a", "b", "c"].map((name, at) => scripted(name, [0, at + 1, at + 11], calls));
+  assert.deepEqual(await measureInterleaved(2, measures), [[1, 11], [2, 12], [3, 13]]);
   assert.deepEqual(calls.slice(3, 6), ["a", "b", "c"]);
 });

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { requestFrame as nativeFrame } from "../../bench/frame_client.ts";
 import { createTopicRequest, produceRequest } from "../../bench/kafka_frames.ts";
-import { makeBatch } from "../../bench/payloads.ts";
+import { createBatch } from "../../bench/payloads.ts";
 import { residentBytes } from "../../bench/server_process.ts";
 import { connectNative } from "../../src/client/native/native_client.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
@@ -29,7 +29,7 @@ const GROWTH_BYTES_MAX = 200_000_000;
 
 /** Returns every request type, including writes, and the beginnings of oversized requests. */
 function binaryInputs(random: SeededRandom): Uint8Array[] {
-  const batch = makeBatch(1, 100).bytes;
+  const batch = createBatch(1, 100).bytes;
   const authenticate = (mechanism: string, message: string) =>
     Buffer.concat([
       requestFrame(saslHandshakeApi, 1, { mechanism }),
