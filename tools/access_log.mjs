@@ -1,7 +1,7 @@
 /**
- * Writes an access log as a web server would: `node tools/access_log.mjs --lines 1000000 --seed 1`. The same numbers give
- * the same bytes. Some lines are what trips readers: a CR before the LF, text beyond ASCII, empty, very long, bytes that
- * are not UTF-8; the last one has no LF.
+ * Generates a web server access log: `node tools/access_log.mjs --lines 1000000 --seed 1`. The output is deterministic
+ * for given arguments. Some lines are edge cases for line readers: CRLF endings, non-ASCII text, empty lines, very long
+ * lines and invalid UTF-8. The last line has no LF.
  */
 import { once } from "node:events";
 import { pathToFileURL } from "node:url";
@@ -20,8 +20,8 @@ const START_MS = Date.UTC(2026, 0, 1);
 const LF = 0x0a;
 const CHUNK_BYTES = 256 * 1024;
 
-/** mulberry32: good enough for a log, and the same everywhere. */
-function chance(seed) {
+/** Returns a mulberry32 generator, which yields the same sequence on every runtime. */
+function seededRandom(seed) {
   let state = seed >>> 0;
   return (count) => {
     state = (state + 0x6d2b79f5) >>> 0;
@@ -41,9 +41,9 @@ function timeText(ms) {
   return `${twoDigits(time.getUTCDate())}/${MONTHS[time.getUTCMonth()]}/${time.getUTCFullYear()}:${clock} +0000`;
 }
 
-/** Chunks of bytes that together are the log. */
+/** Yields the log in chunks of bytes. */
 export function* accessLog(lines, seed) {
-  const below = chance(seed);
+  const below = seededRandom(seed);
   const pick = (list) => list[below(list.length)];
   let timeMs = START_MS;
   let parts = [];
@@ -63,7 +63,7 @@ export function* accessLog(lines, seed) {
     else if (kind === 22) text = `\ufeff${text}`;
     let content = Buffer.from(text);
     if (kind === 23) content = Buffer.concat([content, Buffer.from([0x20, 0xff, 0x00, 0xc3])]);
-    // The last line is never empty: an empty one without an LF is no line.
+    // The last line has no LF, so it must not be empty or it would not count as a line.
     if (line === lines - 1) content = Buffer.concat([content, Buffer.from("end")]);
     else content = Buffer.concat([content, Buffer.from([LF])]);
     parts.push(content);
@@ -84,7 +84,7 @@ function numberOf(name, fallback) {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  // A reader that has seen enough closes the pipe.
+  // Exit quietly if the reader closes the pipe early.
   process.stdout.on("error", () => process.exit(0));
   for (const chunk of accessLog(numberOf("lines", 1_000), numberOf("seed", 1))) {
     if (!process.stdout.write(chunk)) await once(process.stdout, "drain");

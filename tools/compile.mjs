@@ -1,4 +1,4 @@
-/** Builds `dist/sentinel`: the broker and Bun in one file, which needs nothing else on the host. Works offline. */
+/** Builds `dist/sentinel`, a self-contained executable that bundles the broker and Bun. The build works offline. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -10,17 +10,20 @@ const FLAGS = [
   "--minify-syntax",
   "--minify-whitespace",
   "--format=esm",
-  // What is imported late is not loaded at the start.
+  // Keeps dynamically imported modules from being loaded at startup.
   "--splitting",
-  // A binary that is started in someone's project must not read that project's files.
+  // The binary must not load configuration files from the directory in which it is started.
   "--no-compile-autoload-dotenv",
   "--no-compile-autoload-bunfig",
 ];
 
-/** Halves the start-up time (25 ms to 11 ms for an empty program with our libraries) for 3 MB of size. */
+/**
+ * Adds 3 MB to the binary and halves its startup time (from 25 ms to 11 ms for an empty program with the same
+ * libraries).
+ */
 export const BYTECODE = "--bytecode";
 
-/** Compiles the program into `outfile`; returns what went wrong, or null. An old file stays until the new one is whole. */
+/** Compiles the program and atomically replaces `outfile`. Returns an error message, or null on success. */
 export function compileInto(outfile, ...moreFlags) {
   mkdirSync(dirname(outfile), { recursive: true });
   const fresh = `${outfile}.${process.pid}.tmp`;

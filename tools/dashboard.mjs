@@ -1,6 +1,6 @@
 /**
- * Packs the page in `dashboard/` into one document, with its script and style inside, and that into a module which every
- * runtime and the compiled program import: `npm run dashboard`.
+ * `npm run dashboard`: bundles `dashboard/` into one HTML document with inline script and style, and embeds that
+ * document in a module that every runtime and the compiled binary can import.
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -24,9 +24,9 @@ function bundle(...args) {
 
 const sha256 = (text) => createHash("sha256").update(text).digest("base64");
 
-/** The document, and the hashes of the only script and the only style that it may use. */
+/** Returns the document and the hashes of its script and style, for the Content Security Policy. */
 export function packDashboard() {
-  // Inside a script element, these two would end it or begin a comment.
+  // Escape the sequences that would close the script element or open an HTML comment.
   const script = bundle("dashboard/main.tsx").replaceAll("</script", "<\\/script").replaceAll("<!--", "<\\!--");
   const style = bundle("node_modules/uplot/dist/uPlot.min.css") + bundle("dashboard/style.css");
   const html = readFileSync(join(ROOT, "dashboard/page.html"), "utf8").replace(/\n\s*/g, "\n")
@@ -34,8 +34,8 @@ export function packDashboard() {
   return { html, scriptHash: sha256(script), styleHash: sha256(style) };
 }
 
-/** Takes the picture of the documentation from a running broker. Returns the exit code. */
-export function takePicture() {
+/** Captures the documentation's dashboard screenshot from a running broker. Returns the exit code. */
+export function captureScreenshot() {
   return spawnSync(BUN, [join(ROOT, "tools/dashboard_picture.mjs")], { cwd: ROOT, stdio: "inherit" }).status ?? 1;
 }
 
@@ -46,13 +46,13 @@ export function buildDashboard() {
   const lines = packed.toString("base64").match(new RegExp(`.{1,${COLUMNS}}`, "g"));
   writeFileSync(
     DASHBOARD_MODULE,
-    `/** The page at \`/\`, made of \`dashboard/\` by \`npm run dashboard\`: do not edit it here. */
+    `/** The dashboard served at \`/\`. Generated from \`dashboard/\` by \`npm run dashboard\`. Do not edit. */
 
-/** SHA-256 of its script and of its style, in base64. */
+/** The SHA-256 hashes of the inline script and style, in base64. */
 export const SCRIPT_SHA256 = "${scriptHash}";
 export const STYLE_SHA256 = "${styleHash}";
 
-/** The document, gzipped, in base64 with line breaks. */
+/** The gzipped HTML document, in base64 with line breaks. */
 export const DOCUMENT = \`
 ${lines.join("\n")}
 \`;

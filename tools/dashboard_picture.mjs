@@ -1,7 +1,4 @@
-/**
- * Starts a broker, generates load for `SECONDS` seconds, and saves a screenshot of the dashboard as
- * `docs/dashboard.webp`.
- */
+/** Starts a broker, applies load for a while, and saves a screenshot of the dashboard as `docs/dashboard.webp`. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +9,7 @@ import { findChromium, openPage } from "../test/interop/chromium.mjs";
 
 const SECONDS = 100;
 const EVERY_MS = 250;
-/** For each topic: records per second and partition count. */
+/** The records per second and the partition count of each topic. */
 const TOPICS = { clicks: [900, 6], orders: [240, 4], payments: [110, 2], inventory: [60, 3], "audit-log": [8, 1] };
 const GROUPS = { analytics: "clicks", billing: "payments", fulfilment: "orders" };
 const QUALITY = 80;
@@ -55,7 +52,7 @@ while (performance.now() - startedMs < SECONDS * 1_000) await new Promise((resol
 const page = await openPage(chromium, `${broker.http}/`);
 await page.resize(1_280, 790);
 await page.until(`document.querySelectorAll("tbody tr").length >= 9 && !document.body.innerText.includes("–")`);
-const picture = await page.picture(QUALITY);
+const picture = await page.screenshot(QUALITY);
 writeFileSync(join(ROOT, "docs/dashboard.webp"), picture);
 console.log(`docs/dashboard.webp: ${picture.length} bytes`);
 await page.close();

@@ -1,6 +1,6 @@
 /**
- * What `deno test` runs: one program that imports every test file that is named behind `--`. Deno would load the whole
- * broker anew for each file, which takes longer than most tests.
+ * The entry point for `deno test`. It imports every test file listed after `--` into one program. Otherwise Deno would
+ * reload the entire broker for each file, which takes longer than most tests.
  */
 import process from "node:process";
 import { pathToFileURL } from "node:url";

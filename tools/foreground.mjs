@@ -1,13 +1,22 @@
-/** Runs one program in the user's place: its streams are ours, our signals are its, its exit code is ours. */
+/**
+ * Runs a program in the foreground: it inherits the standard streams, receives forwarded signals, and sets the exit
+ * code.
+ */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 
-/** Ctrl-C reaches us from the terminal and once more from npm. The program takes a second signal for "stop at once". */
+/**
+ * Ctrl-C arrives twice, from the terminal and from npm. The program treats a second signal as a request to stop
+ * immediately, so duplicates within this interval are dropped.
+ */
 const SAME_SIGNAL_MS = 500;
 
 const PARENT_POLL_MS = 500;
 
-/** npm that is killed outright forwards nothing: its broker would go on and hold its ports and its data directory. */
+/**
+ * Stops the child when the parent process exits. If npm is killed with SIGKILL it forwards no signal, and the broker
+ * would keep running and hold its ports and data directory.
+ */
 function stopWithParent(child) {
   const parent = process.ppid;
   const poll = setInterval(() => {
@@ -17,9 +26,9 @@ function stopWithParent(child) {
   }, PARENT_POLL_MS);
 }
 
-/** Ends this process with the program's exit code; 128 + n when signal n ended it. */
+/** Runs the program and exits with its exit code, or with 128 + n if signal n terminated it. */
 export function runInForeground(command, args) {
-  // A process group of its own, so that the terminal's signals come through us, once each.
+  // Use a separate process group, so that the child receives terminal signals only once, through this process.
   const child = spawn(command, args, { stdio: "inherit", detached: true });
   const lastMs = new Map();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {

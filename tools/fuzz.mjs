@@ -1,18 +1,21 @@
-/** `npm run fuzz`: the fuzz targets on one runtime, or beside each other on both, with an eye on inputs that hang. */
+/** `npm run fuzz`: runs the fuzz targets on one runtime or on both in parallel, and detects inputs that hang. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { BUN, DENO, ROOT } from "./paths.mjs";
-import { takeRuntime } from "./start.mjs";
+import { parseRuntime } from "./start.mjs";
 
 const MAIN = join(ROOT, "test/fuzz/main.ts");
-/** A run says how far it is every two seconds; a check that says nothing for so long never comes back. */
+/** A run reports progress every two seconds. It is considered hung after this long without output. */
 const SILENCE_MS_MAX = 120_000;
 
-/** Both runtimes get their own inputs, of this seed and the next, unless `--runtime` names one. Ends the process. */
+/**
+ * Runs the fuzzer and exits the process. Without `--runtime`, Bun uses the given seed and Deno uses the next one, so
+ * they test different inputs.
+ */
 export async function fuzz(args) {
   if (args.some((arg) => arg.startsWith("--runtime"))) {
-    const { runtime, rest } = takeRuntime(args);
+    const { runtime, rest } = parseRuntime(args);
     process.exit((await run(runtime, rest)).code);
   }
   const startMs = performance.now();
@@ -33,7 +36,7 @@ function withNextSeed(args) {
   return [...(at < 0 ? args : args.toSpliced(at, 2)), "--seed", String(seed + 1)];
 }
 
-/** One runtime's run; its lines are shown as they come, its last one is the summary. */
+/** Runs the fuzzer on one runtime and relays its output. The last line of the output is the summary. */
 function run(runtime, args) {
   const command = runtime === "bun" ? BUN : DENO;
   const flags = runtime === "bun" ? [] : ["run", "-A", "--no-check", "--config", join(ROOT, "deno.json")];
@@ -41,25 +44,25 @@ function run(runtime, args) {
   const stop = (signal) => child.kill(signal);
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, stop);
   let last = "";
-  let where = "the start";
+  let where = "startup";
   let timer;
-  const heard = () => {
+  const resetWatchdog = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
       console.log(
-        `FAILED ${runtime}: nothing was heard for ${SILENCE_MS_MAX / 1_000} s after ${where}: an input hangs`,
+        `FAILED ${runtime}: no output for ${SILENCE_MS_MAX / 1_000} s after ${where}; an input probably hangs`,
       );
       child.kill("SIGKILL");
     }, SILENCE_MS_MAX);
   };
-  heard();
+  resetWatchdog();
   createInterface({ input: child.stdout }).on("line", (line) => {
-    heard();
+    resetWatchdog();
     last = line;
     console.log(`${runtime.padEnd(5)}${line}`);
   });
   createInterface({ input: child.stderr }).on("line", (line) => {
-    heard();
+    resetWatchdog();
     if (!line.startsWith("... ")) return console.error(`${runtime.padEnd(5)}${line}`);
     where = line.slice(4);
     if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${runtime} ${where}\r`);
@@ -72,7 +75,7 @@ function run(runtime, args) {
       try {
         summary = JSON.parse(last);
       } catch {
-        // It ended before its last line; the exit code says so.
+        // The run exited before printing its summary. The exit code reports the failure.
       }
       resolve({ code: code ?? 1, summary });
     });

@@ -1,7 +1,7 @@
 /**
- * Runs the suites that need other people's programs: `test/interop/<name>.interop.ts` (under Bun) or `.mjs` (under
- * Node.js). Each installs what it needs below `SENTINEL_INTEROP_CACHE`, and its last line is `N passed, N failed` or
- * `cannot run: <reason>`.
+ * Runs the suites that need third-party programs: `test/interop/<name>.interop.ts` (on Bun) or `.mjs` (on Node.js).
+ * Each suite installs its dependencies under `SENTINEL_INTEROP_CACHE`. Its last line of output is `N passed, N failed`
+ * or `cannot run: <reason>`.
  */
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -12,8 +12,8 @@ import { runStep } from "./steps.mjs";
 const FOLDER = "test/interop";
 
 /**
- * With names, only the suites of these names, and with what takes minutes to build. With `--table` none, but
- * `docs/kafka-clients.md` from the last results. Returns the exit code.
+ * Runs all suites, or only the named ones, and returns the exit code. Naming a suite also enables its dependencies that
+ * take minutes to build. `--table` runs no suite and generates `docs/kafka-clients.md` from the latest results.
  */
 export async function runInterop(names) {
   if (names.includes("--table")) return writeClientTable();

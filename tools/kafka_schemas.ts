@@ -1,9 +1,9 @@
 /**
- * Holds our declarations of Kafka's messages against Kafka's own definitions (`common/message/*.json`), both brought to
- * the same lines: one for each field, with its type, versions, nullability, default and tag.
+ * Compares Sentinel's Kafka message schemas with Kafka's own definitions (`common/message/*.json`). Both are normalized
+ * to one line per field, with its type, versions, nullability, default and tag.
  *
- *   bun tools/kafka_schemas.ts FOLDER     writes the digests of what the definitions in the folder say for our schemas,
- *                                         and prints where ours say something else
+ *   bun tools/kafka_schemas.ts FOLDER     writes the digest of each definition in FOLDER that Sentinel declares, and
+ *                                         prints the differences
  */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ import { parseVersions, type VersionRange } from "../src/schema/versions.ts";
 
 const DIGESTS = new URL("../test/protocols/kafka/schema_digests.json", import.meta.url);
 
-/** Every schema that Kafka defines, too. */
+/** All of Sentinel's schemas that have a definition in Kafka. */
 export const DECLARED_SCHEMAS: readonly AnySchema[] = [
   ...KAFKA_APIS.flatMap(({ request, response }) => [request, response]),
   requestHeader,
@@ -35,7 +35,7 @@ export const DECLARED_SCHEMAS: readonly AnySchema[] = [
   producerSnapshot,
 ];
 
-/** A field as Kafka's JSON has it. */
+/** A field in Kafka's JSON format. */
 interface DefinedField {
   readonly name: string;
   readonly type: string;
@@ -69,12 +69,12 @@ interface FieldLine {
   readonly flexible: string | undefined;
 }
 
-/** One of Kafka's files: JSON with comments. */
+/** Parses a Kafka message definition, which is JSON with comments. */
 export function parseDefinition(text: string): Definition {
   return JSON.parse(text.replaceAll(/\/\/.*/g, "")) as Definition;
 }
 
-/** What Kafka's definition says. */
+/** Converts a Kafka definition to normalized lines. */
 export function describeDefinition(definition: Definition): string[] {
   const valid = parseVersions(definition.validVersions);
   if (valid === null) return [];
@@ -103,7 +103,7 @@ export function describeDefinition(definition: Definition): string[] {
   return lines;
 }
 
-/** What our declaration says. */
+/** Converts a Sentinel schema to normalized lines. */
 export function describeSchema(schema: AnySchema): string[] {
   const lines = [headLine(schema.versions, schema.declared.flexible)];
   const walk = (fields: Fields, prefix: string): void => {
@@ -133,7 +133,7 @@ export function digestOf(lines: readonly string[]): string {
   return createHash("sha256").update(lines.join("\n")).digest("hex");
 }
 
-/** Lines that only one side has: `-` is Kafka's, `+` ours. */
+/** Returns the lines that only one side has, prefixed with `-` for Kafka and `+` for Sentinel. */
 export function differences(theirs: readonly string[], ours: readonly string[]): string[] {
   return [
     ...theirs.filter((line) => !ours.includes(line)).map((line) => `- ${line}`),
@@ -142,21 +142,21 @@ export function differences(theirs: readonly string[], ours: readonly string[]):
 }
 
 function headLine(valid: VersionRange, flexible: string): string {
-  return `versions ${valid.min}-${valid.max}, flexible ${cut(flexible, valid)}`;
+  return `versions ${valid.min}-${valid.max}, flexible ${clampVersions(flexible, valid)}`;
 }
 
 function fieldLine(field: FieldLine, valid: VersionRange): string {
-  const parts = [field.path, field.type, cut(field.versions, valid)];
-  if (field.nullable !== undefined) parts.push(`nullable ${cut(field.nullable, valid)}`);
-  if (field.tag !== undefined) parts.push(`tag ${field.tag} ${cut(field.tagged ?? "none", valid)}`);
+  const parts = [field.path, field.type, clampVersions(field.versions, valid)];
+  if (field.nullable !== undefined) parts.push(`nullable ${clampVersions(field.nullable, valid)}`);
+  if (field.tag !== undefined) parts.push(`tag ${field.tag} ${clampVersions(field.tagged ?? "none", valid)}`);
   parts.push(`default ${String(field.default)}`);
   if (field.ignorable) parts.push("ignorable");
   if (field.flexible !== undefined) parts.push(`flexible ${field.flexible}`);
   return parts.join(" ");
 }
 
-/** A range cut to the versions that there are: `0+` and `4-18` may mean the same. */
-function cut(text: string, valid: VersionRange): string {
+/** Clamps a version range to the valid versions, so that equivalent ranges such as `0+` and `4-18` compare equal. */
+function clampVersions(text: string, valid: VersionRange): string {
   const range = parseVersions(text);
   if (range === null) return "none";
   const min = Math.max(range.min, valid.min);
@@ -192,18 +192,18 @@ function main(folder: string): number {
     defined.set(definition.name, definition);
   }
   const digests: Record<string, string> = {};
-  let wrong = 0;
+  let mismatchCount = 0;
   for (const schema of DECLARED_SCHEMAS) {
     const definition = defined.get(schema.name);
     const theirs = definition === undefined ? [] : describeDefinition(definition);
-    const faults = differences(theirs, describeSchema(schema));
-    for (const fault of faults) console.log(`${schema.name}: ${fault}`);
-    wrong += faults.length;
+    const mismatches = differences(theirs, describeSchema(schema));
+    for (const mismatch of mismatches) console.log(`${schema.name}: ${mismatch}`);
+    mismatchCount += mismatches.length;
     digests[schema.name] = digestOf(theirs);
   }
   writeFileSync(DIGESTS, JSON.stringify(digests, null, 2) + "\n");
-  console.log(`${Object.keys(digests).length} schemas, ${wrong} differences`);
-  return wrong === 0 ? 0 : 1;
+  console.log(`${Object.keys(digests).length} schemas, ${mismatchCount} differences`);
+  return mismatchCount === 0 ? 0 : 1;
 }
 
 if (import.meta.main) process.exit(main(process.argv[2] ?? "."));

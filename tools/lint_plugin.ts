@@ -1,24 +1,24 @@
 /**
- * Lint rules that keep `src/` free of clocks, chance, timers and runtimes: the core must run the same under Bun, under
- * Deno and in a simulation with a seed. What it needs of the world comes in through `src/platform/`.
+ * Lint rules that keep clocks, randomness, timers and runtime APIs out of `src/`. The core must behave identically on
+ * Bun, on Deno and in a seeded simulation, so it accesses its environment only through `src/platform/`.
  */
 
 type Context = Deno.lint.RuleContext;
 type Visitor = Deno.lint.LintVisitor;
 type Node = Deno.lint.Node;
 
-/** Globals that belong to a runtime, with what the core uses in their place. */
+/** Runtime-specific globals, each with a hint about what to use instead. */
 const RUNTIME_GLOBALS: ReadonlyMap<string, string> = new Map([
-  ["Deno", "Take what it gives as an argument; adapters/deno provides it."],
-  ["Bun", "Take what it gives as an argument; adapters/bun provides it."],
-  ["process", "Use the Terminal of platform/terminal.ts."],
+  ["Deno", "Inject the dependency as an argument and implement it in adapters/deno."],
+  ["Bun", "Inject the dependency as an argument and implement it in adapters/bun."],
+  ["process", "Use Terminal from platform/terminal.ts."],
   ["Buffer", "Use Uint8Array."],
-  ["console", "Use the Terminal, or the log function that was passed in."],
-  ["fetch", "Use the Network, or take a fetch function as an argument."],
-  ["crypto", "Use the Random of platform/random.ts."],
+  ["console", "Use Terminal or the injected log function."],
+  ["fetch", "Use Network, or accept a fetch function as an argument."],
+  ["crypto", "Use Random from platform/random.ts."],
   ["navigator", "Use Platform.runtime."],
   ["require", "Use a static import."],
-  ["globalThis", "Name what you need in the arguments."],
+  ["globalThis", "Inject the dependency as an argument."],
 ]);
 const TIMERS: ReadonlySet<string> = new Set([
   "setTimeout",
@@ -35,9 +35,9 @@ const PLAIN_ERRORS: ReadonlySet<string> = new Set([
   "SyntaxError",
   "AggregateError",
 ]);
-/** Members of `Date` that only compute. */
+/** Static members of `Date` that do not read the clock. */
 const PURE_DATE_MEMBERS: ReadonlySet<string> = new Set(["UTC", "parse"]);
-/** Node.js modules by their bare names, which runtimes take too. */
+/** Node.js built-in modules, which can also be imported without the `node:` prefix. */
 const NODE_MODULES: ReadonlySet<string> = new Set(
   ("assert async_hooks buffer child_process cluster crypto dgram diagnostics_channel dns events fs http http2 https " +
     "inspector module net os path perf_hooks process readline stream timers tls tty url util v8 vm worker_threads zlib")
@@ -45,13 +45,13 @@ const NODE_MODULES: ReadonlySet<string> = new Set(
 );
 const CORE = new URL("../src/", import.meta.url).pathname;
 
-/** The path below `src/` beside this plugin, or null for a file elsewhere. */
+/** Returns the path relative to this project's `src/`, or null if the file is outside it. */
 function pathInCore(filename: string): string | null {
   const path = new URL(`file://${filename.replaceAll("\\", "/")}`).pathname;
   return path.startsWith(CORE) ? path.slice(CORE.length) : null;
 }
 
-/** A rule that looks at files in `src/` only. */
+/** Creates a rule that applies only to files in `src/`. */
 function coreRule(create: (context: Context, path: string) => Visitor): Deno.lint.Rule {
   return {
     create(context) {
@@ -61,12 +61,12 @@ function coreRule(create: (context: Context, path: string) => Visitor): Deno.lin
   };
 }
 
-/** By position: one place in the text may be handed out as several objects. */
+/** Compares nodes by source range, because the linter may return different objects for the same node. */
 function isSame(node: { readonly range: Deno.lint.Range } | null, other: Node): boolean {
   return node !== null && node.range[0] === other.range[0] && node.range[1] === other.range[1];
 }
 
-/** Whether `node` only spells a member's or a module's name and so refers to no variable. */
+/** Whether `node` is only the name of a member, import, export or label, and not a variable reference. */
 function isOnlyAName(node: Deno.lint.Identifier): boolean {
   const parent = node.parent as Node;
   switch (parent.type) {
@@ -96,7 +96,7 @@ function isOnlyAName(node: Deno.lint.Identifier): boolean {
   }
 }
 
-/** Whether `node` declares a name of the file itself: a variable, a function, a parameter, an import. */
+/** Whether `node` declares a variable, function, class, parameter or import. */
 function isDeclaration(node: Deno.lint.Identifier): boolean {
   const parent = node.parent as Node;
   switch (parent.type) {
@@ -129,8 +129,8 @@ function isDeclaration(node: Deno.lint.Identifier): boolean {
 }
 
 /**
- * Reports references to global variables. A file that declares a name itself (a method's parameter `fetch`) means its
- * own, so its uses are let through.
+ * Reports references to global variables. If a file declares the same name anywhere (for example, a parameter named
+ * `fetch`), all uses of that name in the file are allowed.
  */
 function forEachGlobal(names: (name: string) => boolean, report: (node: Deno.lint.Identifier) => void): Visitor {
   const declared = new Set<string>();
@@ -147,7 +147,7 @@ function forEachGlobal(names: (name: string) => boolean, report: (node: Deno.lin
   };
 }
 
-/** The name of a member that is read as `a.name` or `a["name"]`. */
+/** Returns the member name in `a.name` or `a["name"]`. */
 function memberName(node: Deno.lint.MemberExpression): string | null {
   const property = node.property as Node;
   if (property.type === "Identifier" && !node.computed) return property.name;
@@ -160,12 +160,12 @@ const noRuntimeImport = coreRule((context, path) => {
     if (source === null || source === undefined) return;
     const name = source.value;
     if (name === "node:util" && path.startsWith("cli/")) return;
-    const isRuntimes = /^(node|bun|npm|jsr|ext|data|file|https?):/.test(name) || name === "bun";
-    if (!isRuntimes && !NODE_MODULES.has(name.split("/", 1)[0]!)) return;
+    const isRuntimeModule = /^(node|bun|npm|jsr|ext|data|file|https?):/.test(name) || name === "bun";
+    if (!isRuntimeModule && !NODE_MODULES.has(name.split("/", 1)[0]!)) return;
     context.report({
       node: source as Node,
       message: `The core imports "${name}"`,
-      hint: "Take it as an argument; adapters/ provides it.",
+      hint: "Inject the dependency as an argument and implement it in adapters/.",
     });
   };
   return { ImportDeclaration: check, ExportNamedDeclaration: check, ExportAllDeclaration: check };
@@ -175,8 +175,8 @@ const noDynamicImport = coreRule((context) => ({
   ImportExpression(node) {
     context.report({
       node,
-      message: "The core imports while it runs",
-      hint: "Import at the top: a dynamic import takes a number of turns that differs between runtimes.",
+      message: "The core uses a dynamic import",
+      hint: "Use a static import. A dynamic import takes a different number of microtasks on each runtime.",
     });
   },
 }));
@@ -193,16 +193,16 @@ const noClock = coreRule((context) => ({
   }),
 }));
 
-const noChance = coreRule((context) => ({
+const noRandom = coreRule((context) => ({
   MemberExpression(node) {
     if (node.object.type !== "Identifier" || node.object.name !== "Math" || memberName(node) !== "random") return;
-    context.report({ node, message: "The core reads Math.random", hint: "Use platform/random.ts." });
+    context.report({ node, message: "The core uses Math.random", hint: "Use platform/random.ts." });
   },
 }));
 
 const noTimer = coreRule((context) =>
   forEachGlobal((name) => TIMERS.has(name), (node) => {
-    context.report({ node, message: `The core uses ${node.name}`, hint: "Use Clock.after of platform/clock.ts." });
+    context.report({ node, message: `The core uses ${node.name}`, hint: "Use Clock.after from platform/clock.ts." });
   })
 );
 
@@ -210,7 +210,7 @@ const noRuntimeGlobal = coreRule((context) =>
   forEachGlobal((name) => RUNTIME_GLOBALS.has(name), (node) => {
     context.report({
       node,
-      message: `The core names the runtime's ${node.name}`,
+      message: `The core uses the runtime global ${node.name}`,
       hint: RUNTIME_GLOBALS.get(node.name)!,
     });
   })
@@ -223,7 +223,7 @@ const noFinallyCall = coreRule((context) => ({
       node,
       message: "The core calls .finally()",
       hint:
-        "Use try … finally: .finally() takes a different number of turns on Bun than on Deno, so a seed's trace differs.",
+        "Use try/finally. Bun and Deno run .finally() in a different number of microtasks, so simulation traces differ.",
     });
   },
 }));
@@ -236,7 +236,8 @@ const noPlainError = coreRule((context) => ({
     context.report({
       node,
       message: `The core throws a plain ${thrown.callee.name}`,
-      hint: "Our bug: assert. A caller's or the world's fault: SentinelError or PlatformError. Expected: return it.",
+      hint:
+        "Use assert for bugs and SentinelError or PlatformError for caller or I/O errors. Return expected failures.",
     });
   },
 }));
@@ -253,7 +254,7 @@ const plugin: Deno.lint.Plugin = {
     "no-runtime-import": noRuntimeImport,
     "no-dynamic-import": noDynamicImport,
     "no-clock": noClock,
-    "no-chance": noChance,
+    "no-random": noRandom,
     "no-timer": noTimer,
     "no-runtime-global": noRuntimeGlobal,
     "no-finally-call": noFinallyCall,

@@ -1,4 +1,4 @@
-/** `npm run mutants`: plants bugs one by one in a copy of the tree and lets the crash harness look for them. */
+/** `npm run mutants`: injects one bug at a time into a copy of the source and checks that the tests detect it. */
 import { join } from "node:path";
 import { runInForeground } from "./foreground.mjs";
 import { BUN, ROOT } from "./paths.mjs";

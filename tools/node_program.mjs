@@ -1,12 +1,12 @@
-/** Node.js of the versions that the tests need, from npm, whichever runs this script. */
+/** Provides the Node.js versions that the tests need, regardless of which version runs this script. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "./paths.mjs";
 
 /**
- * The path of a Node.js of this major version. It is installed once, below the folder where the interop suites keep
- * theirs. Throws when npm cannot.
+ * Returns the path of a Node.js executable of this major version. If necessary, installs it from npm into the interop
+ * cache. Throws if the installation fails.
  */
 export function nodeProgram(major) {
   if (Number(process.versions.node.split(".")[0]) === major) return process.execPath;

@@ -1,7 +1,7 @@
 /**
- * Builds the npm package: `dist/package`, and from it the tarball in `dist/`. Everything is bundled, libraries too: the
- * package installs in one piece, starts from a few files in place of hundreds, and never meets another version of a
- * library in the project that uses it. Names and lines stay readable, for stack traces.
+ * Builds the npm package in `dist/package` and packs it into a tarball in `dist/`. All dependencies are bundled, so the
+ * package installs as one unit, loads a few files instead of hundreds, and cannot conflict with library versions in the
+ * user's project. The code is not minified, to keep stack traces readable.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -38,26 +38,26 @@ const LIBRARIES = [
   "uplot",
   "zod",
 ];
-/** The program, and `startBroker` for each runtime. What they share goes into files beside them. */
+/** The CLI, and `startBroker` for each runtime. Shared code is split into separate chunks. */
 const ENTRIES = ["node/main.ts", "node/testing.ts", "bun/testing.ts", "deno/testing.ts"];
 
-/** The client, in JSON and in CBOR: for browsers and Workers too, so each is one file that names no runtime. */
+/** The JSON and CBOR clients. They also run in browsers and Workers, so each is one file without runtime imports. */
 const CLIENTS = ["client", "cbor_client"];
 const clientExport = (name) => ({
   require: { types: "./client.d.cts", default: `./web/${name}.cjs` },
   default: { types: "./client.d.ts", default: `./web/${name}.js` },
 });
 
-/** The first condition that holds decides: Bun and Deno also call themselves `node` or `import`. */
+/** Order matters: the first matching condition wins, and Bun and Deno also match `node` and `import`. */
 const TESTING = {
   bun: { types: "./testing.d.ts", default: "./bun/testing.js" },
   deno: { types: "./testing.d.ts", default: "./deno/testing.js" },
-  // Jest loads tests and what they import as CommonJS.
+  // Jest loads tests and their imports as CommonJS.
   require: { types: "./testing.d.cts", default: "./node/testing.cjs" },
   default: { types: "./testing.d.ts", default: "./node/testing.js" },
 };
 
-/** Builds the package; returns the tarball's path. Throws when a step fails. */
+/** Builds the package and returns the tarball's path. Throws if a step fails. */
 export function buildPackage() {
   rmSync(FOLDER, { recursive: true, force: true });
   mkdirSync(FOLDER, { recursive: true });
@@ -115,7 +115,7 @@ function manifest() {
   };
 }
 
-/** The interface's source consists of types only, which is what a declaration file holds. */
+/** The interface's source file contains only types, so it can serve as a declaration file. */
 function testingDeclarations() {
   return `/// <reference lib="esnext.disposable" />
 ${readFileSync(join(ROOT, "src/server/test_broker_interface.ts"), "utf8")}
@@ -142,13 +142,13 @@ export declare function createClient(url: string, options?: ClientOptions): Clie
 `;
 }
 
-/** The pages about the package's two entries, as one. */
+/** Builds the package's README from the documentation of its client and testing entry points. */
 function readme() {
   const page = (name) => readFileSync(join(ROOT, "docs", name), "utf8");
   return `${page("client.md")}\n${page("testing.md").replace(/^#/gm, "##")}`;
 }
 
-/** Ours, and those of the libraries that are bundled: each asks to be kept with its code. */
+/** Returns Sentinel's license followed by those of the bundled libraries, which must be distributed with their code. */
 export function licenses() {
   const own = readFileSync(join(ROOT, "LICENSE"), "utf8");
   const others = LIBRARIES.map((name) => {

@@ -1,4 +1,4 @@
-/** Where things are, and what this tree's own copies of the tools are called. */
+/** Paths of the project and of the tools installed in its `node_modules`. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,13 +10,13 @@ const WINDOWS = process.platform === "win32";
 export const BUN_PACKAGE = join(MODULES, "bun");
 export const DENO_PACKAGE = join(MODULES, "deno");
 export const BUN = join(BUN_PACKAGE, "bin/bun.exe");
-/** The executable itself: the package's bin is a Node.js script that would swallow signals. */
+/** The native executable. The package's `bin` entry is a Node.js wrapper that would swallow signals. */
 export const DENO = join(DENO_PACKAGE, WINDOWS ? "deno.exe" : "deno");
-/** A Node.js script. */
+/** A script that must be run with Node.js. */
 export const TSC = join(MODULES, "typescript/bin/tsc");
 export const BINARY = join(ROOT, "dist", WINDOWS ? "sentinel.exe" : "sentinel");
 
-/** Whether the tree has this file or folder. */
+/** Whether a file or directory exists at this project-relative path. */
 export function has(path) {
   return existsSync(join(ROOT, path));
 }

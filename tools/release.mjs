@@ -91,7 +91,7 @@ export function releaseNotes(changelog, version, files) {
   const entry = changelog.split(/^## /m).find((part) => part.split(/\s/)[0] === version);
   if (entry === undefined) throw new Error(`CHANGELOG.md has no entry "## ${version}"`);
   const rows = files.map(({ file, isTested }) => {
-    const remarks = isTested ? [] : ["untested (cross-compiled)"];
+    const remarks = isTested ? [] : ["untested, because it was cross-compiled"];
     if (file.includes("musl")) remarks.push("needs libstdc++ (`apk add libstdc++`)");
     // On Intel Macs, the binary keeps Bun's original signature, which is no longer valid. The Apple silicon signature
     // is valid.

@@ -1,9 +1,9 @@
-/** The one door to every npm script: sets the tree up, then does what was asked for. */
+/** The entry point of every npm script. Installs missing dependencies and then runs the requested command. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { compile } from "./compile.mjs";
 import { crash } from "./crash.mjs";
-import { buildDashboard, takePicture } from "./dashboard.mjs";
+import { buildDashboard, captureScreenshot } from "./dashboard.mjs";
 import { faults } from "./faults.mjs";
 import { runInForeground } from "./foreground.mjs";
 import { fuzz } from "./fuzz.mjs";
@@ -26,7 +26,7 @@ const COMMANDS = {
   fuzz,
   mutants,
   compile: () => process.exit(compile()),
-  dashboard: ([option]) => process.exit(option === "--picture" ? takePicture() : buildDashboard()),
+  dashboard: ([option]) => process.exit(option === "--picture" ? captureScreenshot() : buildDashboard()),
   docs: () => runInForeground(BUN, [join(ROOT, "tools/docs/main.ts")]),
   package: () => console.log(buildPackage()),
   release: () => process.exit(release()),

@@ -1,6 +1,6 @@
 /**
- * Makes a fresh clone ready: packages as package-lock.json has them, and a `bun` and a `deno` that start. Quick when
- * there is nothing to do, and safe when several commands start at once. Says what it does on stderr only.
+ * Prepares a fresh clone: installs the packages in package-lock.json and ensures that `bun` and `deno` are usable. It
+ * is fast when nothing is missing, is safe to run concurrently, and logs only to stderr.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -9,21 +9,21 @@ import { BUN, BUN_PACKAGE, DENO, DENO_PACKAGE, ROOT } from "./paths.mjs";
 
 const LOCK = join(ROOT, ".setup-lock");
 const LOCK_OWNER = join(LOCK, "pid");
-/** A lock without an owner's number is one that is just being made, or whose maker died in between. */
+/** A lock without a pid file is still being created, or its creator died. It counts as abandoned after this long. */
 const LOCK_UNOWNED_MS_MAX = 10_000;
 const LOCK_POLL_MS = 100;
 const PROGRESS_EVERY_MS = 8_000;
 
-/** Sets up what is missing; ends the process with a reason when that fails. */
+/** Installs whatever is missing. On failure, prints the reason and exits. */
 export async function setUp() {
   if (isReady()) return;
-  takeLock();
+  acquireLock();
   try {
     if (!packagesAreInstalled()) await installPackages();
-    // With --ignore-scripts the two packages come without their last step, which puts the executable in its place.
+    // --ignore-scripts skips the install scripts that put the two executables in place, so run them explicitly.
     if (!bunStarts()) await runPackageScript(BUN_PACKAGE, "install.js");
     if (!existsSync(DENO)) await runPackageScript(DENO_PACKAGE, "install.cjs");
-    if (!isReady()) fail("The set-up is done, but bun or deno does not start on this machine");
+    if (!isReady()) fail("Setup finished, but bun or deno does not run on this machine");
   } finally {
     rmSync(LOCK, { recursive: true, force: true });
   }
@@ -37,11 +37,13 @@ function bunStarts() {
   return spawnSync(BUN, ["--version"], { stdio: "ignore" }).status === 0;
 }
 
-/** Compares npm's record of what it installed with package-lock.json: file times say nothing after a clone or a copy. */
+/**
+ * Compares npm's record of installed packages with package-lock.json. File times are unreliable after a clone or copy.
+ */
 function packagesAreInstalled() {
   const wanted = readPackages(join(ROOT, "package-lock.json"));
   const installed = readPackages(join(ROOT, "node_modules/.package-lock.json"));
-  if (wanted === null) fail("package-lock.json is missing or damaged");
+  if (wanted === null) fail("package-lock.json is missing or corrupt");
   if (installed === null) return false;
   return Object.entries(wanted).every(([path, entry]) => {
     if (path === "") return true;
@@ -61,12 +63,12 @@ function readPackages(file) {
 async function installPackages() {
   console.error("Installing packages (npm ci)...");
   const args = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"];
-  // The npm that started us, if one did: there may be no other on the PATH.
+  // Prefer the npm that started this script, because there may be none on the PATH.
   const own = process.env.npm_execpath;
   const { code, output, error } = own?.endsWith(".js") && /npm-cli/.test(own)
     ? await run(process.execPath, [own, ...args], { cwd: ROOT })
     : await run("npm", args, { cwd: ROOT, shell: process.platform === "win32" });
-  if (error?.code === "ENOENT") fail("npm is not on the PATH; it is needed once, to install the packages");
+  if (error?.code === "ENOENT") fail("Cannot install the packages: npm is not on the PATH");
   if (code !== 0) fail(`npm ci failed:\n${output}`);
 }
 
@@ -75,7 +77,7 @@ async function runPackageScript(directory, script) {
   if (code !== 0) fail(`${script} in ${directory} failed:\n${output}`);
 }
 
-/** Runs a program to its end, and says every few seconds that it still runs. */
+/** Runs a program to completion and prints a progress message every few seconds. */
 function run(command, args, options) {
   const startMs = performance.now();
   const progress = setInterval(() => {
@@ -90,9 +92,9 @@ function run(command, args, options) {
   }).finally(() => clearInterval(progress));
 }
 
-/** Waits until no other set-up runs in this tree. A lock whose owner is gone is taken over. */
-function takeLock() {
-  let told = false;
+/** Waits until no other setup is running in this checkout. Takes over a lock whose owner has exited. */
+function acquireLock() {
+  let hasLogged = false;
   while (true) {
     try {
       mkdirSync(LOCK);
@@ -102,8 +104,8 @@ function takeLock() {
       if (error.code !== "EEXIST") fail(`Cannot set up in ${ROOT}: ${error.message}`);
     }
     if (lockIsAbandoned()) rmSync(LOCK, { recursive: true, force: true });
-    else if (!told) console.error("Waiting for another set-up of this tree...");
-    told = true;
+    else if (!hasLogged) console.error("Waiting for another setup in this checkout to finish...");
+    hasLogged = true;
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_POLL_MS);
   }
 }
@@ -116,8 +118,8 @@ function lockIsAbandoned() {
     owner = 0;
   }
   if (owner === 0) {
-    const made = statSync(LOCK, { throwIfNoEntry: false });
-    return made !== undefined && Date.now() - made.mtimeMs > LOCK_UNOWNED_MS_MAX;
+    const status = statSync(LOCK, { throwIfNoEntry: false });
+    return status !== undefined && Date.now() - status.mtimeMs > LOCK_UNOWNED_MS_MAX;
   }
   try {
     process.kill(owner, 0);
@@ -129,15 +131,15 @@ function lockIsAbandoned() {
 
 function fail(reason) {
   console.error(reason);
-  rmOwnLock();
+  releaseLock();
   process.exit(1);
 }
 
-/** process.exit() runs no `finally`. */
-function rmOwnLock() {
+/** Releases the lock if this process holds it. `fail` needs this because `process.exit()` skips `finally` blocks. */
+function releaseLock() {
   try {
     if (readFileSync(LOCK_OWNER, "utf8") === String(process.pid)) rmSync(LOCK, { recursive: true, force: true });
   } catch {
-    // There is no lock.
+    // The lock does not exist.
   }
 }

@@ -2,20 +2,20 @@ import { join } from "node:path";
 import { runInForeground } from "./foreground.mjs";
 import { BUN, DENO, ROOT } from "./paths.mjs";
 
-/** Splits `--runtime bun|deno` off, wherever it stands. */
-export function takeRuntime(args) {
+/** Extracts `--runtime bun|deno` from any position in `args`. Returns the runtime and the remaining arguments. */
+export function parseRuntime(args) {
   const at = args.findIndex((arg) => arg === "--runtime" || arg.startsWith("--runtime="));
   if (at < 0) return { runtime: "bun", rest: args };
   const inline = args[at].startsWith("--runtime=");
   const runtime = inline ? args[at].slice("--runtime=".length) : args[at + 1];
   if (runtime !== "bun" && runtime !== "deno") {
-    console.error(`--runtime is bun or deno, not ${runtime ?? "empty"}`);
+    console.error(`--runtime must be bun or deno, but is ${runtime ?? "empty"}`);
     process.exit(2);
   }
   return { runtime, rest: args.toSpliced(at, inline ? 1 : 2) };
 }
 
-/** Sockets; the data directory; SENTINEL_* and the host's name; flock(2) for the data directory's lock. */
+/** The broker needs sockets, the data directory, SENTINEL_* variables, the host name, and FFI to lock with flock(2). */
 export const DENO_PERMISSIONS = [
   "--no-prompt",
   "--allow-net",
@@ -27,20 +27,20 @@ export const DENO_PERMISSIONS = [
 ];
 
 /**
- * The `sentinel` command from source; `--runtime deno`, before everything else, takes Deno. Without arguments it
- * serves: `npm start` is how one tries it out.
+ * Runs the `sentinel` command from source. A leading `--runtime deno` selects Deno. Without arguments it runs `serve`,
+ * so that `npm start` starts a broker.
  */
 export function start(args) {
-  const { runtime, rest } = args[0]?.startsWith("--runtime") ? takeRuntime(args) : { runtime: "bun", rest: args };
+  const { runtime, rest } = args[0]?.startsWith("--runtime") ? parseRuntime(args) : { runtime: "bun", rest: args };
   const command = rest.length === 0 ? ["serve"] : rest;
   if (runtime === "bun") return runInForeground(BUN, [join(ROOT, "adapters/bun/main.ts"), ...command]);
   const flags = ["--config", join(ROOT, "deno.json"), ...DENO_PERMISSIONS];
   return runInForeground(DENO, ["run", ...flags, join(ROOT, "adapters/deno/main.ts"), ...command]);
 }
 
-/** The benchmarks, on the runtime that was asked for. */
+/** Runs the benchmarks on the selected runtime. */
 export function bench(args) {
-  const { runtime, rest } = takeRuntime(args);
+  const { runtime, rest } = parseRuntime(args);
   if (runtime === "bun") return runInForeground(BUN, [join(ROOT, "bench/main.ts"), ...rest]);
   return runInForeground(DENO, [
     "run",

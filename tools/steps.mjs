@@ -1,23 +1,32 @@
-/** Runs steps beside each other, as many as there are places, and tells how each went. */
+/**
+ * Runs build and test steps in parallel, up to a concurrency limit, and reports their results.
+ *
+ * A step has these properties:
+ *
+ * - `name`, `command` and `args`.
+ * - `env`: additional environment variables.
+ * - `after`: the names of steps that must finish first.
+ * - `count`: parses `{passed, failed}` from the output. Without it, the step counts as one test.
+ * - `silentMsMax`: overrides `SILENT_MS_MAX`.
+ * - `mostlyWaits`: the step uses little CPU and does not count toward the concurrency limit.
+ */
 import { spawn } from "node:child_process";
 import { ROOT } from "./paths.mjs";
 
+/** The maximum number of CPU-bound steps that run concurrently. */
+const CONCURRENCY = 2;
 /**
- * A step: `name`, `command` with `args`, `env` to add, `after` (names of steps that must have ended), `count` (reads
- * `{passed, failed}` from the output; without it the step itself counts as one), `silentMsMax` in place of ten minutes,
- * `mostlyWaits`: it needs little of the processor, and takes no place.
+ * A step is considered hung after this long without output. Total run time is not limited, as it depends on machine
+ * load.
  */
-
-const PLACES = 2;
-/** A program that has written nothing for so long hangs. How long it runs in all depends on the machine's load. */
 const SILENT_MS_MAX = 10 * 60_000;
-/** While steps run, a line says how far they are, also where no terminal shows it. */
+/** The interval between progress lines, which are printed even without a terminal. */
 const PROGRESS_EVERY_MS = 8_000;
-/** A passed test: `(pass) title [1.20ms]` is Bun's line, `title ... ok (1ms)` Deno's, `✔ title (1.2ms)` Node's. */
+/** Matches a passed test: `(pass) title [1.20ms]` (Bun), `title ... ok (1ms)` (Deno) or `✔ title (1.2ms)` (Node.js). */
 const PASSED_TEST = /^(?:\(pass\) .*|.* \.\.\. ok \(\S+\)|\s*✔ .* \(\S+ms\))\n/gm;
 const PROGRESS_COLUMNS_MAX = 70;
 
-/** The programs that run, with the step and the output so far of each. */
+/** Maps each running child process to its step name, start time and output so far. */
 const running = new Map();
 let progressTimer = null;
 
@@ -25,14 +34,17 @@ function killGroup(child, signal) {
   try {
     process.kill(-child.pid, signal);
   } catch {
-    // It has ended.
+    // The process group has already exited.
   }
 }
 
 let interruptible = false;
 
-/** What we started must not outlive us. Only once something was: the broker in the foreground handles its own signals. */
-function endWithUs() {
+/**
+ * Installs signal handlers that kill the running steps. They are installed only when the first step starts, because a
+ * broker in the foreground handles signals itself.
+ */
+function killStepsOnSignal() {
   if (interruptible) return;
   interruptible = true;
   for (const [signal, code] of [["SIGINT", 130], ["SIGTERM", 143], ["SIGHUP", 129]]) {
@@ -43,14 +55,14 @@ function endWithUs() {
   }
 }
 
-/** Runs a step's program to its end; its output in one text, in the order it came. */
+/** Runs a step to completion. The result contains stdout and stderr, interleaved in order of arrival. */
 export function runStep(step) {
-  endWithUs();
+  killStepsOnSignal();
   return new Promise((resolve) => {
     const startMs = performance.now();
     const env = { ...process.env, NO_COLOR: "1", ...step.env };
     delete env.FORCE_COLOR;
-    // A group of its own: what a test has started and left behind ends with it.
+    // Use a separate process group, so that processes leaked by a test are killed with the step.
     const child = spawn(step.command, step.args, { cwd: ROOT, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
     const chunks = [];
     let timedOut = false;
@@ -80,8 +92,8 @@ export function runStep(step) {
     };
     child.on("error", (error) => end(1, `Cannot start ${step.command}: ${error.message}\n`));
     child.on("close", (code, signal) => {
-      if (timedOut) end(1, `Killed: it wrote nothing for ${silentMsMax / 1000} s\n`);
-      else end(code ?? 1, signal === null ? "" : `Ended by ${signal}\n`);
+      if (timedOut) end(1, `Killed: no output for ${silentMsMax / 1000} s\n`);
+      else end(code ?? 1, signal === null ? "" : `Terminated by ${signal}\n`);
     });
   });
 }
@@ -94,7 +106,7 @@ function progressLine() {
   return `...    ${parts.join("; ")}`;
 }
 
-/** How far a program is: the number of its passed tests, or else the last line that it wrote. */
+/** Describes a step's progress: the number of passed tests, or otherwise its last line of output. */
 export function progressOf(output) {
   const passed = output.match(PASSED_TEST)?.length ?? 0;
   if (passed > 0) return `, ${passed} tests passed`;
@@ -102,36 +114,38 @@ export function progressOf(output) {
   return last === "" ? "" : `, ${last.slice(0, PROGRESS_COLUMNS_MAX)}`;
 }
 
-/** A step that ends badly has failed, whatever its summary says; a test step that ran nothing proves nothing. */
+/** A step fails if its exit code is not 0, regardless of its summary. A test step that ran no tests also fails. */
 export function outcome(step, code, output) {
   const counted = step.count === undefined ? { passed: code === 0 ? 1 : 0, failed: 0 } : step.count(output);
   const isOk = code === 0 && counted.failed === 0 && counted.passed > 0;
   return { passed: counted.passed, failed: isOk ? 0 : Math.max(1, counted.failed) };
 }
 
-/** Runs all steps, prints a line for each as it ends, and what a failed one wrote; resolves to the sums and results. */
+/**
+ * Runs all steps. Prints a line as each one finishes, plus the output if it failed. Returns the totals and the results.
+ */
 export async function runSteps(steps) {
   const waiting = [...steps];
   const started = new Map();
-  let placesTaken = 0;
+  let slotsUsed = 0;
   const ended = new Set();
   const results = [];
   while (waiting.length > 0 || started.size > 0) {
     while (true) {
       const at = waiting.findIndex(({ after = [], mostlyWaits = false }) =>
-        (mostlyWaits || placesTaken < PLACES) && after.every((name) => ended.has(name))
+        (mostlyWaits || slotsUsed < CONCURRENCY) && after.every((name) => ended.has(name))
       );
       if (at < 0) break;
       const [step] = waiting.splice(at, 1);
-      if (!step.mostlyWaits) placesTaken += 1;
+      if (!step.mostlyWaits) slotsUsed += 1;
       started.set(step.name, runStep(step));
     }
     const result = await Promise.race(started.values());
     started.delete(result.step.name);
-    if (!result.step.mostlyWaits) placesTaken -= 1;
+    if (!result.step.mostlyWaits) slotsUsed -= 1;
     ended.add(result.step.name);
     results.push(result);
-    tell(result);
+    printResult(result);
   }
   const failures = results.filter(({ failed }) => failed > 0).map(({ step }) => step.name);
   if (failures.length > 0) console.log(`Failed: ${failures.join(", ")}`);
@@ -139,7 +153,7 @@ export async function runSteps(steps) {
   return { passed: sum("passed"), failed: sum("failed"), results };
 }
 
-function tell({ step, passed, failed, ms, output }) {
+function printResult({ step, passed, failed, ms, output }) {
   if (failed > 0) console.log(`---- ${step.name}\n${output.replace(PASSED_TEST, "").trimEnd()}\n----`);
   const counts = step.count === undefined ? "" : `${passed} passed, ${failed} failed`;
   const mark = failed > 0 ? "FAILED" : "ok    ";

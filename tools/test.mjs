@@ -1,4 +1,4 @@
-/** The tests in three sizes: `npm test`, `npm run test:deep`, `npm run test:release`; and `npm run check`. */
+/** Implements `npm run check` and the three test sizes: `npm test`, `npm run test:deep` and `npm run test:release`. */
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,25 +9,27 @@ import { runSteps } from "./steps.mjs";
 import { slowestFiles } from "./test_times.mjs";
 
 /**
- * Bun gives a test 5 s by default, Deno none at all. A test that hangs ends here; one on a machine that is busy with
- * other work does not.
+ * The timeout per test. Bun defaults to 5 s and Deno has none. This value stops a hung test but tolerates a busy
+ * machine.
  */
 const TEST_MS_MAX = 5 * 60_000;
-/** One test of the release size may say nothing for so long. */
+/** The timeout per test at release size. */
 const RELEASE_TEST_MS_MAX = 2 * 60 * 60_000;
-/** Tests of the compiled binary; run once, since the binary brings its own runtime. */
+/** Tests of the compiled binary. They run only once, because the binary includes its own runtime. */
 const BINARY_TESTS = "test/binary";
-/** Tests that start programs or wait for time-outs. They run beside all others, as they leave the processor idle. */
+/**
+ * Tests that start processes or wait for timeouts. They use little CPU, so they run in parallel with all other steps.
+ */
 const WAITING_TESTS = [BINARY_TESTS, "test/adapters", "test/cli", "test/cluster", "test/processes"];
 const KNOWN_BUGS = "test/known_bugs";
 const SLOWEST_COUNT = 25;
 
-/** Bun's last lines: ` 3 pass`, ` 1 fail`. */
+/** Parses Bun's summary: ` 3 pass`, ` 1 fail`. */
 export function countBun(output) {
   return { passed: lastNumber(output, /^\s*(\d+) pass$/gm), failed: lastNumber(output, /^\s*(\d+) fail$/gm) };
 }
 
-/** Deno's last line: `ok | 2 passed (3 steps) | 1 failed (11ms)`. */
+/** Parses Deno's summary: `ok | 2 passed (3 steps) | 1 failed (11ms)`. */
 export function countDeno(output) {
   return {
     passed: lastNumber(output, /^(?:ok|FAILED) \| (\d+) passed/gm),
@@ -40,7 +42,7 @@ function lastNumber(output, pattern) {
   return last === undefined ? 0 : Number(last[1]);
 }
 
-/** Format, lint and types: what needs no test to run. Only what is in the tree. */
+/** Returns the static checks: formatting, lint and types. */
 function checkSteps() {
   writeFileSync(join(DENO_PACKAGE, "lib.deno.d.ts"), execFileSync(DENO, ["types"]));
   const tsc = (name, config) => ({ name, command: process.execPath, args: [TSC, "-p", config] });
@@ -49,8 +51,8 @@ function checkSteps() {
     { name: "lint", command: DENO, args: ["lint"] },
     tsc("types: core", "tsconfig.core.json"),
     tsc("types: all", "tsconfig.json"),
-    tsc("types: page", "dashboard/tsconfig.json"),
-    // Deno's own `deno check` takes three times as long.
+    tsc("types: dashboard", "dashboard/tsconfig.json"),
+    // `deno check` takes three times as long as tsc.
     tsc("types: deno", "tsconfig.deno.json"),
   ];
 }
@@ -60,7 +62,7 @@ function scriptStep(script, ...args) {
   return { name: script, command: process.execPath, args: [join(ROOT, "tools/run.mjs"), script, ...args] };
 }
 
-/** The test files at these paths and below them. */
+/** Returns the test files at or under these paths. */
 function testFiles(paths) {
   return paths.flatMap((path) => {
     if (path.endsWith(".ts")) return [path];
@@ -70,21 +72,21 @@ function testFiles(paths) {
 }
 
 /**
- * The tests at these paths on both runtimes; those of the binary after it was compiled. With `isTimed` Deno loads each
- * file by itself, and so tells how long it took.
+ * Returns the steps that run the tests at these paths on both runtimes. Tests of the binary run after it is compiled.
+ * With `isTimed`, Deno loads each file separately so that it reports per-file times.
  */
 export function testSteps(size, paths, isTimed = false) {
   const files = testFiles(paths);
-  const isBelow = (folders) => (path) => folders.some((folder) => path.startsWith(`${folder}/`));
-  const doesWait = isBelow(WAITING_TESTS);
-  const isOfBinary = isBelow([BINARY_TESTS]);
+  const isUnder = (folders) => (path) => folders.some((folder) => path.startsWith(`${folder}/`));
+  const doesWait = isUnder(WAITING_TESTS);
+  const isBinaryTest = isUnder([BINARY_TESTS]);
   const waiting = files.filter(doesWait);
-  const after = waiting.some(isOfBinary) ? ["compile"] : [];
+  const after = waiting.some(isBinaryTest) ? ["compile"] : [];
   const options = { size, isTimed };
   return [
     ...(after.length > 0 ? [scriptStep("compile")] : []),
     bunStep("bun test, waits", waiting, { ...options, after, mostlyWaits: true }),
-    denoStep("deno test, waits", waiting.filter((path) => !isOfBinary(path)), { ...options, mostlyWaits: true }),
+    denoStep("deno test, waits", waiting.filter((path) => !isBinaryTest(path)), { ...options, mostlyWaits: true }),
     bunStep("bun test", files.filter((path) => !doesWait(path)), options),
     denoStep("deno test", files.filter((path) => !doesWait(path)), options),
   ].filter((step) => step !== null);
@@ -109,13 +111,13 @@ function testStep(size) {
   return { env: { SENTINEL_BINARY: BINARY, SENTINEL_TEST_SIZE: size }, silentMsMax: 2 * testMsMax(size) };
 }
 
-/** The test files that do more in a larger size: those that import `test_size.ts`. */
+/** Returns the test files that scale with the test size, which are those that import `test_size.ts`. */
 export function sizedTests() {
   return testFiles(["test"])
     .filter((path) => /^import .*\/test_size\.ts";$/m.test(readFileSync(join(ROOT, path), "utf8")));
 }
 
-/** The suites that a topic's engine must not show in, once more with topics in the node's tree. */
+/** Suites whose behavior must not depend on the storage engine. They run again with the LSM engine. */
 const ENGINE_TESTS = [
   "test/partitions/produce/produce_service.test.ts",
   "test/partitions/produce/idempotent_produce.test.ts",
@@ -136,7 +138,9 @@ function engineSteps() {
   }));
 }
 
-/** The suites that talk to a whole broker, once more through the last of three nodes, which leads nothing. */
+/**
+ * Reruns the suites that use a complete broker against the last node of a three-node cluster, which leads no partition.
+ */
 function anyNodeSteps() {
   const files = testFiles(["test/cli", "test/client", "test/http"])
     .filter((path) => /\/(?:any_node|client_fixture)\.ts";$/m.test(readFileSync(join(ROOT, path), "utf8")));
@@ -147,19 +151,19 @@ function anyNodeSteps() {
   }));
 }
 
-/** Runs the tests that are marked `todo`, and fails when one of them passes. Without a known fault there is no step. */
-export function knownFaultSteps(folder = join(ROOT, KNOWN_BUGS)) {
+/** Runs the `todo` tests of known bugs, and fails if one of them passes. Returns no step if there are no such tests. */
+export function knownBugSteps(folder = join(ROOT, KNOWN_BUGS)) {
   const files = existsSync(folder) ? readdirSync(folder, { recursive: true }) : [];
   if (!files.some((path) => path.endsWith(".test.ts"))) return [];
-  return [{ name: "known faults", command: BUN, args: ["test", "--todo", `--timeout=${TEST_MS_MAX}`, folder] }];
+  return [{ name: "known bugs", command: BUN, args: ["test", "--todo", `--timeout=${TEST_MS_MAX}`, folder] }];
 }
 
-/** The Kafka clients of the JavaScript world, run by Node.js and by Bun, against the broker on both runtimes. */
+/** Runs the JavaScript Kafka clients on Node.js and Bun, against the broker on both runtimes. */
 function clientsStep() {
   return { name: "clients", command: process.execPath, args: [join(ROOT, "test/clients/main.mjs")], count: countSuite };
 }
 
-/** Each of the simulated worlds. Both runtimes must do the same. */
+/** Returns one step per simulation scenario. Each step checks that both runtimes produce the same trace. */
 function simulationSteps(size) {
   const seeds = size === "release"
     ? { mixed: 1000, replicas: 2000, cluster: 1000, "cluster-access": 300, bucket: 300 }
@@ -170,19 +174,21 @@ function simulationSteps(size) {
   }));
 }
 
-/** What `npm test` leaves out. The release size does the same with more seeds, and takes the faults of real machines. */
+/**
+ * Returns the steps that `npm test` omits. The release size uses more seeds and adds fault injection on real processes.
+ */
 function deepSteps(size, isTimed) {
   const steps = [
     ...testSteps(size, sizedTests(), isTimed),
     ...engineSteps(),
     ...anyNodeSteps(),
     ...nodeSteps(),
-    ...knownFaultSteps(),
+    ...knownBugSteps(),
     ...simulationSteps(size),
     clientsStep(),
     ...(size === "release" ? [scriptStep("faults")] : []),
   ];
-  // Last and alone: a benchmark beside the tests would slow both down.
+  // Run the benchmarks last and alone, because they and the tests would slow each other down.
   return [...steps, { ...scriptStep("bench", "--smoke"), after: steps.map((step) => step.name) }];
 }
 
@@ -197,15 +203,15 @@ export async function runChecks() {
 }
 
 /**
- * `size` is `quick`, `deep` or `release`. With paths (`test/records`, one file) only the tests there; with `--slowest`
- * a list of the files that took longest. Returns the exit code.
+ * Runs the tests and returns the exit code. `size` is `quick`, `deep` or `release`. Paths in `args` (such as
+ * `test/records` or a single file) restrict the run to those tests. `--slowest` also lists the slowest files.
  */
 export async function runTests(size, args) {
   const isTimed = args.includes("--slowest");
   const paths = args.filter((arg) => arg !== "--slowest").map((path) => path.replace(/^\.\//, "").replace(/\/$/, ""));
   const missing = paths.filter((path) => !has(path));
   if (missing.length > 0) {
-    console.error(`There is no ${missing.join(", ")}; paths are relative to the project: npm test -- test/records`);
+    console.error(`Not found: ${missing.join(", ")}. Paths are relative to the project root: npm test -- test/records`);
     return 2;
   }
   let steps;

@@ -1,17 +1,21 @@
-/** Reads from what Bun and Deno print how long each test file took. */
+/** Extracts the duration of each test file from the output of Bun and Deno. */
 
-/** `test/a.test.ts:` is Bun's line before a file's tests, `running 3 tests from ./test/a.test.ts` Deno's. */
+/**
+ * Matches the line before a file's tests: `test/a.test.ts:` (Bun) or `running 3 tests from ./test/a.test.ts` (Deno).
+ */
 const FILE = /^(?:running \d+ tests? from \.\/)?(\S+\.test\.ts):?$/;
-/** At the end of a test's line: `[1.20ms]` or `(1m2s)`. The runtimes' last lines give the time of all tests. */
+/**
+ * Matches the duration at the end of a test's line, `[1.20ms]` or `(1m2s)`. Skips summary lines, which show the total.
+ */
 const TIME = /^(?!\w+ \| |Ran ).* (?:\[([\d.]+m?s)\]|\((\d\w*s)\))$/;
 const UNIT_MS = { m: 60_000, s: 1_000, ms: 1, "µs": 0.001 };
 
-/** `1m2s` and `12.50ms` in milliseconds. */
+/** Converts a duration such as `1m2s` or `12.50ms` to milliseconds. */
 function msOf(text) {
   return [...text.matchAll(/([\d.]+)(ms|µs|s|m)/g)].reduce((sum, [, number, unit]) => sum + number * UNIT_MS[unit], 0);
 }
 
-/** The time of all tests of a file together, by the file's path. */
+/** Returns the total test time of each file, keyed by path. */
 export function fileTimes(output) {
   const times = new Map();
   let file = "";
@@ -23,7 +27,7 @@ export function fileTimes(output) {
   return times;
 }
 
-/** A line for each of the `count` slowest files of all steps. */
+/** Returns one line for each of the `count` slowest files across all steps. */
 export function slowestFiles(results, count) {
   return results
     .flatMap(({ step, output }) => [...fileTimes(output)].map(([file, ms]) => ({ name: step.name, file, ms })))

@@ -7,7 +7,7 @@ import { countSuite } from "../../tools/interop.mjs";
 import { countNode } from "../../tools/node_tests.mjs";
 import { releaseNotes } from "../../tools/release.mjs";
 import { outcome, progressOf, runStep } from "../../tools/steps.mjs";
-import { countBun, countDeno, knownFaultSteps, sizedTests, testSteps } from "../../tools/test.mjs";
+import { countBun, countDeno, knownBugSteps, sizedTests, testSteps } from "../../tools/test.mjs";
 import { fileTimes, slowestFiles } from "../../tools/test_times.mjs";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 
@@ -62,7 +62,7 @@ test("runStep() captures output, and fails for a missing or killed program", asy
   const good = await runStep(script("echo out; echo err >&2"));
   deepEqual([good.passed, good.failed, good.output.split("\n").sort()], [1, 0, ["", "err", "out"]]);
   const killed = await runStep(script("kill -9 $$"));
-  deepEqual([killed.passed, killed.failed, killed.output], [0, 1, "Ended by SIGKILL\n"]);
+  deepEqual([killed.passed, killed.failed, killed.output], [0, 1, "Terminated by SIGKILL\n"]);
   const missing = await runStep({ name: "x", command: "/nonexistent/program", args: [] });
   deepEqual([missing.passed, missing.failed], [0, 1]);
 });
@@ -70,7 +70,7 @@ test("runStep() captures output, and fails for a missing or killed program", asy
 test("runStep() kills a silent program, but not a slow one that writes output", async () => {
   const script = (text: string) => ({ name: "x", command: "/bin/sh", args: ["-c", text], silentMsMax: 1_000 });
   const silent = await runStep(script("exec sleep 600"));
-  deepEqual([silent.failed, silent.output], [1, "Killed: it wrote nothing for 1 s\n"]);
+  deepEqual([silent.failed, silent.output], [1, "Killed: no output for 1 s\n"]);
   const slow = await runStep({ ...script("for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done"), silentMsMax: 60_000 });
   deepEqual([slow.failed, slow.output], [0, "1\n2\n3\n4\n5\n6\n"]);
 });
@@ -133,10 +133,10 @@ test("the known bugs step fails only when a test passes", async () => {
   const run = async (body: string) => {
     const text = `import { test } from "node:test";\ntest("a fault", { todo: true }, () => { ${body} });\n`;
     await writeFile(join(directory.path, "fault.test.ts"), text);
-    const [step] = knownFaultSteps(directory.path);
+    const [step] = knownBugSteps(directory.path);
     return await runStep(step!);
   };
-  deepEqual(knownFaultSteps(directory.path), []);
+  deepEqual(knownBugSteps(directory.path), []);
   equal((await run('throw new Error("wrong")')).failed, 0);
   const fixed = await run("");
   equal(fixed.failed, 1);

@@ -40,7 +40,7 @@ const DEFAULT_FLAGS: Readonly<Record<string, string>> = {
 /** The topic configs that have an effect, or those that are accepted only for compatibility with Kafka. */
 export function topicConfigs(kind: "effective" | "compatibility"): string {
   const rows = Object.entries<ConfigDefinition>(TOPIC_SETTINGS)
-    .filter(([, { isKept = false }]) => isKept === (kind === "compatibility"))
+    .filter(([, { isIgnored = false }]) => isIgnored === (kind === "compatibility"))
     .map(([name, definition]) => [
       code(name),
       validValues(definition.type),
@@ -53,7 +53,11 @@ export function topicConfigs(kind: "effective" | "compatibility"): string {
 export function dynamicBrokerConfigs(): string {
   const rows = [...DYNAMIC_BROKER_CONFIGS].map(([name, topicConfig]) => {
     const definition: ConfigDefinition = TOPIC_SETTINGS[topicConfig];
-    return [code(name), code(topicConfig) + (definition.isKept ? " (no effect)" : ""), defaultCell(definition.default)];
+    return [
+      code(name),
+      code(topicConfig) + (definition.isIgnored ? " (no effect)" : ""),
+      defaultCell(definition.default),
+    ];
   });
   return table(["Broker config", "Sets the default of topic config", "Default"], rows);
 }

@@ -8,7 +8,7 @@ import { COLLECTORS } from "../../src/metrics/render_metrics.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../../test/adapters/current.ts";
 import { TestCluster } from "../../test/cluster/cluster_fixture.ts";
-import { httpFace } from "../../test/cluster/http_fixture.ts";
+import { httpApi } from "../../test/cluster/http_fixture.ts";
 import { code, prose, table } from "./markdown.ts";
 
 /** The `/metrics` output of each collector. */
@@ -54,7 +54,7 @@ async function scrapeCluster(): Promise<Scrapes> {
   await cluster.createTopic("orders");
   const leader = () => cluster.brokers.find((broker) => broker.ownPartitions("orders")[0]?.followers?.length);
   await cluster.until(() => leader() !== undefined);
-  const { call } = httpFace(leader()!);
+  const { call } = httpApi(leader()!);
   return await scrape(async (path) => await (await call("GET", path)).text());
 }
 
