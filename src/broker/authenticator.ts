@@ -116,12 +116,12 @@ export class Authenticator {
     const { securityStore } = this.#options;
     const entry = securityStore.tokenOf(token);
     if (entry === undefined) throw new SentinelError("unauthenticated", "Invalid token");
-    const error = securityStore.tokenFault(entry);
+    const error = securityStore.validateToken(entry);
     if (error !== null) throw error;
     const known = this.#tokenDispatchers.get(entry);
     if (known !== undefined) return known;
     const principal = { kind: "token", id: entry.id, name: entry.name } as const;
-    const authorizer = aclAuthorizer(() => entry.rules, principal, () => securityStore.tokenFault(entry));
+    const authorizer = aclAuthorizer(() => entry.rules, principal, () => securityStore.validateToken(entry));
     const dispatcher = this.#dispatcherFor(authorizer, securityStore);
     this.#tokenDispatchers.set(entry, dispatcher);
     return dispatcher;

@@ -5,7 +5,7 @@ import type { PendingRecords } from "../partitions/produce/pending_records.ts";
 import { authorizationError, type Authorizer, userOf } from "../security/authorizer.ts";
 import { type ClientQuota, NO_QUOTAS, type Quotas } from "../security/quotas.ts";
 
-export type QuotaSource = Pick<Quotas, "allowanceOf">;
+export type QuotaSource = Pick<Quotas, "quotaFor">;
 
 /** The client on whose behalf an operation runs, with its permissions and its quotas. */
 export class Caller {
@@ -20,7 +20,7 @@ export class Caller {
   constructor(authorizer: Authorizer, quotas: QuotaSource, pendingRecords: PendingRecords, clientId: string) {
     const user = userOf(authorizer.principal);
     this.authorizer = authorizer;
-    this.quota = quotas.allowanceOf(user, clientId);
+    this.quota = quotas.quotaFor(user, clientId);
     this.quotaOwner = quotas === NO_QUOTAS ? null : { user, clientId };
     this.pendingRecords = pendingRecords;
     this.#quotas = quotas;

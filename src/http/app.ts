@@ -2,7 +2,7 @@
 import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { workWithin } from "../security/quotas.ts";
+import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
 import { createResponseMemory } from "./response_memory.ts";
@@ -126,7 +126,7 @@ async function runRoute(
   const startedMs = app.clock.monotonicMs();
   if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
   const task = () => route.handle(app, exchange, path);
-  const response = await (route.isPublic === true ? task() : workWithin(app.broker.security.allowance, task));
+  const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.allowance, task));
   app.node?.requestTimes.record("http", route.operationId, app.clock.monotonicMs() - startedMs);
   return response;
 }

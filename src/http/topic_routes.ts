@@ -4,8 +4,8 @@ import { SentinelError } from "../base/errors.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import { isInBucket, normalizeTopicConfig, REMOTE_STORAGE } from "../metadata/topic_config.ts";
-import { wholeTopics, withPartitionStates } from "../partitions/describe_topic.ts";
+import { isTiered, normalizeTopicConfig, REMOTE_STORAGE } from "../metadata/topic_config.ts";
+import { topicsWithStates, withPartitionStates } from "../partitions/describe_topic.ts";
 import type { CreateTopicOptions, TopicDescription, TopicWithState } from "../partitions/types.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
@@ -41,7 +41,7 @@ export async function listTopics(app: HttpAppContext, exchange: Exchange): Promi
 /** Summarizes the named topics, skipping those that no longer exist. */
 export async function topicRows({ broker }: HttpAppContext, names: readonly string[]): Promise<CborInput[]> {
   const known = names.map((name) => broker.describeTopic(name)).filter((topic) => topic !== null);
-  return (await wholeTopics(broker, known)).map((topic) => ({ ...topicRow(topic) }));
+  return (await topicsWithStates(broker, known)).map((topic) => ({ ...topicRow(topic) }));
 }
 
 export async function getTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -157,7 +157,7 @@ function differenceBetween(
   for (const name of new Set([...Object.keys(existing.config), ...Object.keys(config)])) {
     const [actual, expected] = [existing.config[name], config[name]];
     // A broker with tiered storage sets this config automatically.
-    if (name === REMOTE_STORAGE && (expected === undefined || expected === String(isInBucket(existing)))) continue;
+    if (name === REMOTE_STORAGE && (expected === undefined || expected === String(isTiered(existing)))) continue;
     const fallback = defaults.find((entry) => entry.name === name)?.value;
     if ((actual ?? fallback) !== (expected ?? fallback)) {
       return `its ${name} is ${actual ?? "the default"}, not ${expected ?? "the default"}`;

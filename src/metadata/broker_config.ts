@@ -1,6 +1,6 @@
 /**
- * The settings of the broker under Kafka's names: those that are true here, with the value that is true. What we decide
- * otherwise than Kafka, or have no such thing for, is not listed.
+ * Broker configs under Kafka's names, with the values that are in effect. Configs that Sentinel implements differently
+ * from Kafka, or not at all, are not listed.
  */
 import type { LIMITS } from "../base/limits.ts";
 import { nameOf, optionDetails } from "../base/option.ts";
@@ -10,19 +10,21 @@ import type { ConfigType } from "./config_entry.ts";
 import { REPLICAS_DEFAULT, safeReplicas } from "./replication_factor.ts";
 import { OFFSETS_TOPIC_CONFIG } from "./internal_topics.ts";
 
-/** Where a broker listens, and what clients are told; null before it listens. */
+/** The listen address and the advertised address. Both are null until the broker is listening. */
 export interface BrokerAddresses {
-  /** Nodes of the cluster, up or down. Default 1. */
+  /** The number of nodes in the cluster, including those that are down. Default: 1. */
   readonly nodeCount?: number;
   readonly listens: Address | null;
   readonly advertised: (Address & { readonly listeners?: readonly NamedAddress[] }) | null;
 }
 
-export interface BrokerSettingRow {
+export interface BrokerConfigDefinition {
   readonly name: string;
   readonly type: ConfigType;
   readonly value: string | null;
-  /** Kafka's default; null: none by default; undefined: there is nothing like it in Kafka, or it must be given. */
+  /**
+   * Kafka's default. Null if the config is unset by default; undefined if Kafka has no such config or requires a value.
+   */
   readonly kafkaDefault: string | null | undefined;
   readonly documentation: string;
 }
@@ -30,7 +32,7 @@ export interface BrokerSettingRow {
 const INT32_MAX = "2147483647";
 const INT64_MAX = "9223372036854775807";
 
-type Row = readonly [
+type ConfigTuple = readonly [
   name: string,
   type: ConfigType,
   value: string | null,
@@ -38,23 +40,23 @@ type Row = readonly [
   documentation: string,
 ];
 
-/** Sorted by name. */
-export function brokerSettingRows(
+/** Returns all broker configs, sorted by name. */
+export function brokerConfigDefinitions(
   settings: Settings,
   addresses: BrokerAddresses,
   limits: typeof LIMITS,
-): BrokerSettingRow[] {
+): BrokerConfigDefinition[] {
   // Debezium, among others, reads the default replication factor to create its own topics.
   const replicas = String(Math.min(REPLICAS_DEFAULT, safeReplicas(addresses.nodeCount ?? 1)));
-  const rows: readonly Row[] = [
-    ...optionRows(settings),
-    ...processRows(settings, addresses, limits),
-    ...topicRows(limits, replicas),
-    ...logRows(),
-    ...compactionRows(settings),
-    ...coordinatorRows(settings, limits, replicas),
+  const configs: readonly ConfigTuple[] = [
+    ...optionConfigs(settings),
+    ...processConfigs(settings, addresses, limits),
+    ...topicConfigs(limits, replicas),
+    ...logConfigs(),
+    ...compactionConfigs(settings),
+    ...coordinatorConfigs(settings, limits, replicas),
   ];
-  return rows.map(([name, type, value, kafkaDefault, documentation]) => ({
+  return configs.map(([name, type, value, kafkaDefault, documentation]) => ({
     name,
     type,
     value,
@@ -63,9 +65,9 @@ export function brokerSettingRows(
   })).sort((left, right) => (left.name < right.name ? -1 : left.name > right.name ? 1 : 0));
 }
 
-/** What an option of the command line decides. */
-function optionRows(settings: Settings): Row[] {
-  return Object.entries(SETTINGS.shape).flatMap(([key, schema]): Row[] => {
+/** Configs that are set by command-line options. */
+function optionConfigs(settings: Settings): ConfigTuple[] {
+  return Object.entries(SETTINGS.shape).flatMap(([key, schema]): ConfigTuple[] => {
     const { help = "", kafka } = optionDetails.get(schema) ?? {};
     if (kafka === undefined) return [];
     const value = settings[key as keyof Settings];
@@ -75,39 +77,63 @@ function optionRows(settings: Settings): Row[] {
   });
 }
 
-function processRows(settings: Settings, addresses: BrokerAddresses, limits: typeof LIMITS): Row[] {
+function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: typeof LIMITS): ConfigTuple[] {
   const named = [...settings.listeners ?? []].map(([name, address]) => ({ name, ...address }));
   return [
-    ["broker.id", "int", String(settings.nodeId), "-1", "The same as node.id"],
-    ["broker.rack", "string", null, null, "Where this broker stands; not used"],
-    ["process.roles", "list", "broker,controller", undefined, "What this process does: both, always"],
+    ["broker.id", "int", String(settings.nodeId), "-1", "Alias of node.id"],
+    ["broker.rack", "string", null, null, "Rack of the broker. Not used"],
+    [
+      "process.roles",
+      "list",
+      "broker,controller",
+      undefined,
+      "Roles of this process. Always both broker and controller",
+    ],
     [
       "listeners",
       "list",
       listenersOf(addresses.listens, named),
       "PLAINTEXT://:9092",
-      "The binary port (--host, --port)",
+      "Addresses on which the broker accepts binary connections (--host, --port)",
     ],
     [
       "advertised.listeners",
       "list",
       listenersOf(addresses.advertised, addresses.advertised?.listeners ?? []),
       null,
-      "The address that clients are told (--advertise)",
+      "Addresses advertised to clients (--advertise)",
     ],
-    ["authorizer.class.name", "string", "", "", "Who may do what: no one decides"],
+    ["authorizer.class.name", "string", "", "", "Authorizer plugin class. Always empty: ACLs are built in"],
     [
       "connections.max.idle.ms",
       "long",
       String(limits.connectionIdleMsMax),
       "600000",
-      "A connection that is silent for this long is closed",
+      "Idle time after which a connection is closed",
     ],
-    ["max.connections", "int", String(limits.connectionsMax), INT32_MAX, "Connections on the binary port"],
-    ["max.connections.per.ip", "int", INT32_MAX, INT32_MAX, "Connections from one address: no bound of their own"],
-    ["socket.request.max.bytes", "int", String(limits.frameBytesMax), "104857600", "The largest request"],
-    ["fetch.max.bytes", "int", String(limits.fetchBytesMax), "57671680", "The largest answer to a fetch"],
-    ["remote.log.storage.system.enable", "boolean", "false", "false", "Tiers: there is one"],
+    [
+      "max.connections",
+      "int",
+      String(limits.connectionsMax),
+      INT32_MAX,
+      "Maximum number of connections on the binary port",
+    ],
+    [
+      "max.connections.per.ip",
+      "int",
+      INT32_MAX,
+      INT32_MAX,
+      "Maximum number of connections per IP address. There is no separate limit",
+    ],
+    ["socket.request.max.bytes", "int", String(limits.frameBytesMax), "104857600", "Maximum size of a request"],
+    ["fetch.max.bytes", "int", String(limits.fetchBytesMax), "57671680", "Maximum size of a fetch response"],
+    [
+      "remote.log.storage.system.enable",
+      "boolean",
+      "false",
+      "false",
+      "Always false. Tiered storage is enabled with --bucket instead",
+    ],
   ];
 }
 
@@ -116,75 +142,133 @@ function listenersOf(first: Address | null, named: readonly NamedAddress[]): str
   return [{ ...first, name: "PLAINTEXT" }, ...named].map((each) => `${each.name}://${formatAddress(each)}`).join(",");
 }
 
-function topicRows(limits: typeof LIMITS, replicas: string): Row[] {
+function topicConfigs(limits: typeof LIMITS, replicas: string): ConfigTuple[] {
   return [
     ["delete.topic.enable", "boolean", "true", "true", "Whether topics can be deleted"],
-    ["default.replication.factor", "int", replicas, "1", "Replicas of a new topic"],
-    ["min.insync.replicas", "int", "1", "1", "Replicas that must have a record before acks=all is answered"],
-    ["message.max.bytes", "int", String(limits.batchBytesDefaultMax), "1048588", "The largest record batch"],
-    ["compression.type", "string", "producer", "producer", "The codec of stored batches"],
-    ["compression.gzip.level", "int", "-1", "-1", "Level of gzip where the broker compresses"],
-    ["compression.lz4.level", "int", "9", "9", "Level of LZ4 where the broker compresses"],
-    ["compression.zstd.level", "int", "3", "3", "Level of zstd where the broker compresses"],
-    ["unclean.leader.election.enable", "boolean", "false", "false", "Whether a replica that lacks records may lead"],
+    ["default.replication.factor", "int", replicas, "1", "Default replication factor of new topics"],
+    ["min.insync.replicas", "int", "1", "1", "No effect: acks=all always waits for a quorum of the replicas"],
+    ["message.max.bytes", "int", String(limits.batchBytesDefaultMax), "1048588", "Maximum size of a record batch"],
+    ["compression.type", "string", "producer", "producer", "Compression codec of stored batches"],
+    ["compression.gzip.level", "int", "-1", "-1", "gzip level for batches that the broker compresses"],
+    ["compression.lz4.level", "int", "9", "9", "No effect: the broker's LZ4 encoder has only one level"],
+    ["compression.zstd.level", "int", "3", "3", "zstd level for batches that the broker compresses"],
+    [
+      "unclean.leader.election.enable",
+      "boolean",
+      "false",
+      "false",
+      "No effect: only a replica with every committed record can be elected",
+    ],
   ];
 }
 
-function logRows(): Row[] {
+function logConfigs(): ConfigTuple[] {
   return [
-    ["log.cleanup.policy", "list", "delete", "delete", "What happens to old segments"],
-    ["log.index.interval.bytes", "int", "4096", "4096", "Bytes of log between two index entries"],
-    ["log.index.size.max.bytes", "int", "10485760", "10485760", "Size at which an index is full"],
-    ["log.message.timestamp.after.max.ms", "long", "3600000", "3600000", "How far ahead a timestamp may be"],
-    ["log.message.timestamp.before.max.ms", "long", INT64_MAX, INT64_MAX, "How far behind a timestamp may be"],
-    ["log.message.timestamp.type", "string", "CreateTime", "CreateTime", "Whose clock timestamps come from"],
-    ["log.preallocate", "boolean", "false", "false", "Whether a segment's file gets its full size at once"],
-    ["log.retention.bytes", "long", "-1", "-1", "Bytes of a partition that are kept"],
-    ["log.retention.hours", "int", "168", "168", "How long records are kept"],
-    ["log.retention.minutes", "int", null, null, "The same in minutes; not set"],
-    ["log.retention.ms", "long", null, null, "The same in milliseconds; takes precedence"],
-    ["log.roll.hours", "int", "168", "168", "Span of time after which a segment is sealed"],
-    ["log.roll.ms", "long", null, null, "The same in milliseconds; takes precedence"],
-    ["log.roll.jitter.hours", "int", "0", "0", "Random time by which segments are sealed earlier"],
-    ["log.roll.jitter.ms", "long", null, null, "The same in milliseconds; takes precedence"],
-    ["log.segment.bytes", "int", String(1024 ** 3), "1073741824", "Size at which a segment is sealed"],
-    ["log.local.retention.bytes", "long", "-2", "-2", "Bytes kept here of a topic in tiers"],
-    ["log.local.retention.ms", "long", "-2", "-2", "Time kept here of a topic in tiers"],
+    ["log.cleanup.policy", "list", "delete", "delete", "Default cleanup policy for old segments"],
+    ["log.index.interval.bytes", "int", "4096", "4096", "Bytes of log between offset index entries"],
+    ["log.index.size.max.bytes", "int", "10485760", "10485760", "No effect: the index size limit is fixed"],
+    [
+      "log.message.timestamp.after.max.ms",
+      "long",
+      "3600000",
+      "3600000",
+      "Maximum time by which a record timestamp may be ahead of the broker's clock",
+    ],
+    [
+      "log.message.timestamp.before.max.ms",
+      "long",
+      INT64_MAX,
+      INT64_MAX,
+      "Maximum time by which a record timestamp may be behind the broker's clock",
+    ],
+    [
+      "log.message.timestamp.type",
+      "string",
+      "CreateTime",
+      "CreateTime",
+      "Whether the producer or the broker sets record timestamps",
+    ],
+    ["log.preallocate", "boolean", "false", "false", "No effect: segment files grow as they are written"],
+    ["log.retention.bytes", "long", "-1", "-1", "Maximum size of a partition before old segments are deleted"],
+    ["log.retention.hours", "int", "168", "168", "Retention time in hours"],
+    ["log.retention.minutes", "int", null, null, "Retention time in minutes. Not set"],
+    ["log.retention.ms", "long", null, null, "Retention time in milliseconds. Overrides log.retention.hours"],
+    ["log.roll.hours", "int", "168", "168", "Time after which a segment is rolled, in hours"],
+    [
+      "log.roll.ms",
+      "long",
+      null,
+      null,
+      "Time after which a segment is rolled, in milliseconds. Overrides log.roll.hours",
+    ],
+    ["log.roll.jitter.hours", "int", "0", "0", "No effect: segments roll without jitter"],
+    ["log.roll.jitter.ms", "long", null, null, "No effect: segments roll without jitter"],
+    ["log.segment.bytes", "int", String(1024 ** 3), "1073741824", "Size at which a segment is rolled"],
+    ["log.local.retention.bytes", "long", "-2", "-2", "Bytes per partition retained on local disk with tiered storage"],
+    ["log.local.retention.ms", "long", "-2", "-2", "Retention time on local disk with tiered storage"],
   ];
 }
 
-function compactionRows({ compactionCheckMs }: Settings): Row[] {
+function compactionConfigs({ compactionCheckMs }: Settings): ConfigTuple[] {
   return [
     [
       "log.cleaner.backoff.ms",
       "long",
       String(compactionCheckMs),
       "15000",
-      "How often compaction looks for the dirtiest log",
+      "Interval at which the log cleaner looks for the dirtiest log",
     ],
-    ["log.cleaner.enable", "boolean", "true", "true", "Whether compacted topics are compacted"],
-    ["log.cleaner.delete.retention.ms", "long", "86400000", "86400000", "How long tombstones are kept"],
-    ["log.cleaner.max.compaction.lag.ms", "long", INT64_MAX, INT64_MAX, "How long a record may stay uncompacted"],
-    ["log.cleaner.min.compaction.lag.ms", "long", "0", "0", "How long a record stays uncompacted at least"],
-    ["log.cleaner.min.cleanable.ratio", "double", "0.5", "0.5", "Uncompacted part of a log that is worth compacting"],
+    ["log.cleaner.enable", "boolean", "true", "true", "Whether the log cleaner is enabled"],
+    [
+      "log.cleaner.delete.retention.ms",
+      "long",
+      "86400000",
+      "86400000",
+      "Retention time of tombstones in compacted topics",
+    ],
+    [
+      "log.cleaner.max.compaction.lag.ms",
+      "long",
+      INT64_MAX,
+      INT64_MAX,
+      "Maximum time that a record remains ineligible for compaction",
+    ],
+    ["log.cleaner.min.compaction.lag.ms", "long", "0", "0", "Minimum time that a record remains uncompacted"],
+    [
+      "log.cleaner.min.cleanable.ratio",
+      "double",
+      "0.5",
+      "0.5",
+      "Minimum uncompacted fraction of a log for it to be compacted",
+    ],
   ];
 }
 
-function coordinatorRows({ offsetsExpiryCheckMs }: Settings, limits: typeof LIMITS, replicas: string): Row[] {
+function coordinatorConfigs(
+  { offsetsExpiryCheckMs }: Settings,
+  limits: typeof LIMITS,
+  replicas: string,
+): ConfigTuple[] {
   const metadataBytesMax = String(limits.offsetMetadataBytesMax);
   const expirationMs = String(limits.producerIdExpirationMs);
   const segmentBytes = OFFSETS_TOPIC_CONFIG["segment.bytes"]!;
   return [
-    ["offset.metadata.max.bytes", "int", metadataBytesMax, "4096", "Text beside a committed offset"],
+    [
+      "offset.metadata.max.bytes",
+      "int",
+      metadataBytesMax,
+      "4096",
+      "Maximum size of the metadata of a committed offset",
+    ],
     [
       "offsets.retention.check.interval.ms",
       "long",
       String(offsetsExpiryCheckMs),
       "600000",
-      "How often old offsets are looked for",
+      "Interval between checks for expired committed offsets",
     ],
-    ["offsets.topic.replication.factor", "short", replicas, "3", "Replicas of the offsets topic"],
-    ["offsets.topic.segment.bytes", "int", segmentBytes, "104857600", "Segments of the offsets topic"],
-    ["producer.id.expiration.ms", "int", expirationMs, "86400000", "A silent producer is forgotten"],
+    ["offsets.topic.replication.factor", "short", replicas, "3", "Replication factor of the offsets topic"],
+    ["offsets.topic.segment.bytes", "int", segmentBytes, "104857600", "Segment size of the offsets topic"],
+    ["producer.id.expiration.ms", "int", expirationMs, "86400000", "Idle time after which a producer's state expires"],
   ];
 }

@@ -1,16 +1,19 @@
-/** One setting of a topic or of the broker, as it is described: what Kafka's DescribeConfigs tells. */
+/** A topic or broker config as reported by Kafka's DescribeConfigs. */
 
-/** Kafka's types of settings (ConfigDef.Type), those that we have. */
+/** The subset of Kafka's `ConfigDef.Type` that Sentinel uses. */
 export type ConfigType = "boolean" | "string" | "int" | "short" | "long" | "double" | "list";
 
 /**
- * Where a value comes from. `topic`: set on the topic; `dynamic-broker`, `dynamic-cluster`: set at runtime for this
- * node or for all nodes; `static-broker`: how this broker was started or built;
- * `default`: Kafka's own default, which is also ours.
+ * The source of a config value:
+ *
+ * - `topic`: set on the topic.
+ * - `dynamic-broker`, `dynamic-cluster`: set at runtime for this node or for all nodes.
+ * - `static-broker`: set by a startup option, or fixed in Sentinel.
+ * - `default`: Kafka's default, which Sentinel shares.
  */
 export type ConfigSource = "topic" | "dynamic-broker" | "dynamic-cluster" | "static-broker" | "default";
 
-/** A place that a value could come from, with what it says there. */
+/** The value that one source provides for a config. */
 export interface ConfigSynonym {
   readonly name: string;
   readonly value: string;
@@ -19,13 +22,13 @@ export interface ConfigSynonym {
 
 export interface ConfigEntry {
   readonly name: string;
-  /** Null: not set, and without a default. */
+  /** Null if the config is not set and has no default. */
   readonly value: string | null;
   readonly type: ConfigType;
   readonly source: ConfigSource;
-  /** Cannot be changed while the broker runs. */
+  /** True if the config cannot be altered at runtime. */
   readonly isReadOnly: boolean;
-  /** In the order in which they count: the first one is the value. */
+  /** In order of precedence: the first synonym provides the effective value. */
   readonly synonyms: readonly ConfigSynonym[];
   readonly documentation: string;
 }

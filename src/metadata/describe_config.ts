@@ -1,72 +1,75 @@
-/** The settings of a topic and of this broker, each with its value, where it comes from, and what it does. */
+/** Describes topic and broker configs, each with its value, source and documentation. */
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
-import { type BrokerAddresses, brokerSettingRows } from "./broker_config.ts";
+import { type BrokerAddresses, brokerConfigDefinitions } from "./broker_config.ts";
 import type { ConfigEntry, ConfigSynonym } from "./config_entry.ts";
 import { DYNAMIC_BROKER_CONFIGS, type DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
 import { describedSettings, type TopicConfig, type TopicConfigDefaults } from "./topic_config.ts";
 
-/** Settings of ours whose default is how this broker was started, and the values that it is not told of then. */
-const STARTED_WITH: Readonly<Record<string, string>> = { "durability": "fsync", "storage.engine": "log" };
+/**
+ * Sentinel-specific topic configs whose default comes from a startup option, with the value used if the option is
+ * absent.
+ */
+const STARTUP_DEFAULTS: Readonly<Record<string, string>> = { "durability": "fsync", "storage.engine": "log" };
 
 const DYNAMIC_NAMES = new Map<string, string>(
   [...DYNAMIC_BROKER_CONFIGS].map(([name, topicName]) => [topicName, name]),
 );
 
-/** Every setting that a topic has, sorted by name. Omit `dynamic` for a topic that inherits no broker configs. */
+/** Describes every config of a topic, sorted by name. Omit `dynamic` for a topic that inherits no broker configs. */
 export function describeTopicConfig(
   config: TopicConfig,
   defaults: TopicConfigDefaults,
   dynamic?: DynamicBrokerConfigs,
 ): ConfigEntry[] {
-  return describedSettings(defaults).map((row): ConfigEntry => {
-    // Kafka's tools show what is no default as if the topic had set it: the usual would only be noise.
-    const usual = STARTED_WITH[row.name];
-    const isStarted = usual !== undefined && row.default !== usual;
-    const defaultSource = isStarted ? "static-broker" : "default";
-    const dynamicName = DYNAMIC_NAMES.get(row.name);
+  return describedSettings(defaults).map((definition): ConfigEntry => {
+    // Kafka's tools display any non-default source as a topic override, so report the built-in value as a default.
+    const builtIn = STARTUP_DEFAULTS[definition.name];
+    const isSetAtStartup = builtIn !== undefined && definition.default !== builtIn;
+    const defaultSource = isSetAtStartup ? "static-broker" : "default";
+    const dynamicName = DYNAMIC_NAMES.get(definition.name);
     const synonyms = dynamic === undefined || dynamicName === undefined ? [] : dynamic.synonymsOf(dynamicName);
-    const value = config[row.name];
-    if (value !== undefined) synonyms.unshift({ name: row.name, value, source: "topic" });
-    if (row.brokerName !== undefined) {
-      synonyms.push({ name: row.brokerName, value: row.default, source: defaultSource });
+    const value = config[definition.name];
+    if (value !== undefined) synonyms.unshift({ name: definition.name, value, source: "topic" });
+    if (definition.brokerName !== undefined) {
+      synonyms.push({ name: definition.brokerName, value: definition.default, source: defaultSource });
     }
     return {
-      name: row.name,
-      value: synonyms[0]?.value ?? row.default,
-      type: row.type,
+      name: definition.name,
+      value: synonyms[0]?.value ?? definition.default,
+      type: definition.type,
       source: synonyms[0]?.source ?? defaultSource,
       isReadOnly: false,
       synonyms,
-      documentation: row.documentation,
+      documentation: definition.documentation,
     };
   });
 }
 
-/** Every setting of this broker that is true, sorted by name. */
+/** Describes every broker config that applies to Sentinel, sorted by name. */
 export function describeBrokerConfig(
   settings: Settings,
   addresses: BrokerAddresses,
   dynamic?: DynamicBrokerConfigs,
 ): ConfigEntry[] {
-  return brokerSettingRows(settings, addresses, LIMITS).map((row): ConfigEntry => {
-    const isDefault = row.value === row.kafkaDefault;
-    const synonyms: ConfigSynonym[] = dynamic?.synonymsOf(row.name) ?? [];
+  return brokerConfigDefinitions(settings, addresses, LIMITS).map((definition): ConfigEntry => {
+    const isDefault = definition.value === definition.kafkaDefault;
+    const synonyms: ConfigSynonym[] = dynamic?.synonymsOf(definition.name) ?? [];
     const [override] = synonyms;
-    if (!isDefault && row.value !== null) {
-      synonyms.push({ name: row.name, value: row.value, source: "static-broker" });
+    if (!isDefault && definition.value !== null) {
+      synonyms.push({ name: definition.name, value: definition.value, source: "static-broker" });
     }
-    if (typeof row.kafkaDefault === "string") {
-      synonyms.push({ name: row.name, value: row.kafkaDefault, source: "default" });
+    if (typeof definition.kafkaDefault === "string") {
+      synonyms.push({ name: definition.name, value: definition.kafkaDefault, source: "default" });
     }
     return {
-      name: row.name,
-      value: override?.value ?? row.value,
-      type: row.type,
+      name: definition.name,
+      value: override?.value ?? definition.value,
+      type: definition.type,
       source: override?.source ?? (isDefault ? "default" : "static-broker"),
-      isReadOnly: !DYNAMIC_BROKER_CONFIGS.has(row.name),
+      isReadOnly: !DYNAMIC_BROKER_CONFIGS.has(definition.name),
       synonyms,
-      documentation: row.documentation,
+      documentation: definition.documentation,
     };
   });
 }

@@ -7,7 +7,13 @@ import type { NodeId } from "../base/ids.ts";
 import type { MetadataRecord } from "./metadata_log.ts";
 import { isInternalTopic } from "./internal_topics.ts";
 import type { ConfigSynonym } from "./config_entry.ts";
-import { canonical, lagFaults, type TopicConfig, type TopicConfigDefaults, topicSettingFault } from "./topic_config.ts";
+import {
+  canonical,
+  compactionLagErrors,
+  type TopicConfig,
+  type TopicConfigDefaults,
+  validateTopicSetting,
+} from "./topic_config.ts";
 import { TOPIC_SETTINGS, type TopicSettingName } from "./topic_config_definitions.ts";
 
 /** Each dynamic broker config, with the topic config that it is the default of. */
@@ -63,7 +69,7 @@ export class DynamicBrokerConfigs {
     this.#nodeId = nodeId;
   }
 
-  /** The topic configs that a topic inherits on this node. Internal topics inherit none: coordinators rely on theirs. */
+  /** The configs that a topic inherits on this node. Internal topics inherit none: coordinators rely on theirs. */
   inheritedBy(topic: string): TopicConfig {
     return isInternalTopic(topic) ? {} : this.#topicDefaults;
   }
@@ -87,7 +93,7 @@ export class DynamicBrokerConfigs {
       if (value !== undefined) inherited[topicName] = value;
     }
     // Topic creation would reject a conflicting pair, and with it the whole restore.
-    if (lagFaults({ ...inherited, ...own }).length > 0) {
+    if (compactionLagErrors({ ...inherited, ...own }).length > 0) {
       delete inherited["min.compaction.lag.ms"];
       delete inherited["max.compaction.lag.ms"];
     }
@@ -164,7 +170,7 @@ function parse(
 
 function validated(name: string, value: string, defaults: TopicConfigDefaults): string {
   const topicName = DYNAMIC_BROKER_CONFIGS.get(name)!;
-  const error = topicSettingFault(topicName, value, defaults);
+  const error = validateTopicSetting(topicName, value, defaults);
   if (error === null) return canonical(topicName, value);
   throw new SentinelError("invalid_request", error.replace(`configuration ${topicName}`, `configuration ${name}`));
 }

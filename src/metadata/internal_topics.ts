@@ -1,9 +1,9 @@
-/** Topics that the broker keeps for itself. Clients may read them, as with Kafka, and neither write nor remove them. */
+/** The broker's internal topics. As in Kafka, clients can read them but cannot write to them or delete them. */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { TopicConfig } from "./topic_config.ts";
 
-/** Group memberships and committed positions. */
+/** Stores group metadata and committed offsets. */
 export const OFFSETS_TOPIC = "__consumer_offsets";
 
 /** Idempotency keys; see `idempotency_records.ts`. */
@@ -11,7 +11,10 @@ export const IDEMPOTENCY_TOPIC = "__idempotency_keys";
 
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC]);
 
-/** A small segment is read fast at a start (Kafka's offsets.topic.segment.bytes); a group's record may be a large one. */
+/**
+ * Segments are small so that they load quickly at startup (Kafka's `offsets.topic.segment.bytes`). The batch size limit
+ * is high because a group's metadata record can be large.
+ */
 export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
   "cleanup.policy": "compact",
   "max.message.bytes": "67108864",
@@ -20,9 +23,9 @@ export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
 };
 
 /**
- * An answer takes the place of its intent, and a record counts for a day: a segment without younger ones can go. Always
- * synced: an intent that a power loss
- * takes away would let its request be stored twice.
+ * Compaction replaces an intent record with its result. Records are valid for one day, so retention can delete a
+ * segment that has only older ones. The topic is always fsynced, because losing an intent in a power failure would
+ * allow its request to be stored twice.
  */
 export const IDEMPOTENCY_TOPIC_CONFIG: TopicConfig = {
   "cleanup.policy": "compact,delete",
@@ -37,14 +40,17 @@ export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name);
 }
 
-/** Fails with `invalid_topic`, as Kafka does, when a client wants to change what only the broker may. */
+/** Throws `invalid_topic`, as Kafka does, if `name` is an internal topic, which clients must not modify. */
 export function assertNotInternal(name: string): void {
-  if (isInternalTopic(name)) throw new SentinelError("invalid_topic", `${name} is the broker's own topic`);
+  if (isInternalTopic(name)) {
+    throw new SentinelError("invalid_topic", `${name} is an internal topic and cannot be used in this request`);
+  }
 }
 
 /**
- * Fails with `invalid_config` if a config change could lose the coordinator state in an internal topic. Only configs that
- * change are checked, so that a topic with an unsafe value from an older version can still be altered and repaired.
+ * Fails with `invalid_config` if a config change could lose the coordinator state in an internal topic. Only configs
+ * that change are checked, so that a topic with an unsafe value from an older version can still be altered and
+ * repaired.
  */
 export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
   if (!isInternalTopic(topic)) return;

@@ -1,10 +1,11 @@
 /**
- * What the cluster knows of itself, as a log: topics, users and tokens that were made, changed and removed. It is a
- * partition like any other, so its checksums, its recovery, its durability and its replication are the ones that records
- * have. One record a change, its value a JSON object with a `type`; unknown members are ignored.
+ * The cluster metadata log, which records the creation, modification and deletion of topics, users and tokens. It is an
+ * ordinary partition, so it has the same checksums, recovery, durability and replication as user data. Each change is
+ * one record whose value is a JSON object with a `type` field. Unknown fields are ignored.
  *
- * Every node applies the committed records in their order. The node that leads the partition is the controller: it alone
- * appends. A log that has become long is replaced by a snapshot of the state. A node that was away begins with it.
+ * Every node applies the committed records in order. The leader of the partition is the controller, and only the
+ * controller appends. When the log grows too long, it is replaced by a snapshot of the state. A node that has fallen
+ * behind the log start offset resumes from that snapshot.
  */
 import { assert } from "../base/assert.ts";
 import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
@@ -20,7 +21,7 @@ import { buildInternalBatch } from "../cluster/internal_batch.ts";
 import { assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 
-/** Kept for ever: superseded records go by snapshot, segment by segment, and not by age. */
+/** Retention is disabled. Segments are deleted only after a snapshot has superseded their records. */
 export const METADATA_LOG_SETTINGS: LogSettings = {
   segmentBytes: 4 * 1024 * 1024,
   segmentMs: Number.MAX_SAFE_INTEGER,
@@ -30,18 +31,18 @@ export const METADATA_LOG_SETTINGS: LogSettings = {
   batchBytesMax: LIMITS.batchBytesMax,
 };
 
-/** At most four bytes a character: a part stays far below the largest batch that a reader takes. */
+/** At up to four bytes per character, a snapshot part stays well below the maximum batch size that readers accept. */
 const SNAPSHOT_PART_CHARS_MAX = 1024 * 1024;
 
-/** A change, or in a snapshot one thing that is. */
+/** One change, or one entity in a snapshot. */
 export type MetadataRecord = { readonly type: string } & Readonly<Record<string, unknown>>;
 
-/** Takes over records that were committed together: one change, or a whole snapshot. */
+/** Applies records that were committed atomically: one change or a complete snapshot. */
 export type ApplyMetadata = (records: readonly MetadataRecord[]) => void;
 
-/** Everything that the metadata log tells of, as a snapshot would say it. */
+/** The state that results from applying the metadata log. */
 export interface MetadataState {
-  /** How many things there are. */
+  /** The number of entities, which is roughly the number of records in a snapshot. */
   readonly size: number;
   records(): readonly MetadataRecord[];
 }
@@ -53,26 +54,26 @@ interface AppliedWaiter {
 }
 
 export class MetadataLog {
-  /** Called when another node, or this one, has become the controller. */
+  /** Called when the controller changes. */
   onController: () => void = () => {};
   /** Called before a record is appended. Returns why the record could not be applied, or null. */
   validate: (record: MetadataRecord) => string | null = () => null;
   #partition: Replica;
   readonly #clock: Clock;
   #apply: ApplyMetadata = () => {};
-  /** Every record below it was read. */
+  /** The offset of the next record to read. */
   #readOffset: Offset;
   /**
-   * Some records were trimmed before they were read here. The log has a whole snapshot then, and what comes before that is
-   * passed over: it changes things of which nothing is known.
+   * True if records were trimmed before this node read them. The log then contains a complete snapshot. Records before
+   * that snapshot are skipped, because they modify state that this node does not have.
    */
   #needsSnapshot: boolean;
-  /** The parts of a snapshot that were read; the last one makes it count. */
+  /** The snapshot parts read so far. The snapshot takes effect with its last part. */
   #snapshot: MetadataRecord[] = [];
   #reading: Promise<void> | null = null;
   #state: MetadataState | null = null;
-  #isShortening = false;
-  /** A record could not be read or applied: nothing behind it is. */
+  #isSnapshotting = false;
+  /** Set when a record cannot be read or applied. No later record is applied. */
   #failure: SentinelError | null = null;
   #waiters: AppliedWaiter[] = [];
   /** A read has found corruption that peers will repair. Nothing is applied until `rebuild` has replaced the log. */
@@ -88,8 +89,8 @@ export class MetadataLog {
     partition.onRole.add(() => this.onController());
   }
 
-  /** Whether a snapshot of so many things would be much shorter. */
-  isLongFor(size: number): boolean {
+  /** Whether a snapshot of `size` entities would be much shorter than the log. */
+  isSnapshotDue(size: number): boolean {
     const records = this.#partition.endOffset - this.#partition.startOffset;
     return records > Math.max(LIMITS.metadataRecordsBeforeSnapshot, 4 * size);
   }
@@ -121,12 +122,12 @@ export class MetadataLog {
     this.#rebuilding = null;
   }
 
-  /** Why it takes no more records until a restart, or null. */
+  /** The error that prevents further appends until a restart, or null. */
   get failure(): SentinelError | null {
     return this.#failure ?? this.#partition.failure;
   }
 
-  /** The node that decides changes; null: none is known now. */
+  /** The current controller, or null if none is known. */
   get controller(): NodeId | null {
     return this.#partition.leader;
   }
@@ -135,14 +136,14 @@ export class MetadataLog {
     return this.#partition.epoch;
   }
 
-  /** Every record below it was given to `apply`, or is in a snapshot that was. */
+  /** Every record below this offset has been passed to `apply`, directly or as part of a snapshot. */
   get appliedOffset(): Offset {
     return this.#needsSnapshot ? 0 : this.#readOffset;
   }
 
   /**
-   * Gives `apply` each committed record once, in order. Resolves when it has those that are committed now; later ones come
-   * as they are committed. Fails with `storage_error` at a record that cannot be read.
+   * Passes each committed record to `apply` exactly once, in order. Resolves when all currently committed records are
+   * applied; later records are applied as they commit. Fails with `storage_error` if a record cannot be read.
    */
   async follow(apply: ApplyMetadata): Promise<void> {
     this.#apply = apply;
@@ -152,41 +153,46 @@ export class MetadataLog {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** From now on, while this node is the controller, a change that finds the log long is followed by a snapshot. */
-  keepShort(state: MetadataState): void {
+  /**
+   * Enables automatic snapshots: while this node is the controller, it writes one after any change that leaves the log
+   * too long.
+   */
+  enableSnapshots(state: MetadataState): void {
     this.#state = state;
   }
 
-  /** The nodes that vote on what is decided; none: as it is. Only the controller changes that. */
+  /**
+   * Sets the target voters and observers. An empty list keeps the current members. Takes effect only on the controller.
+   */
   setMembers(nodes: readonly NodeId[], observers: readonly NodeId[] = []): void {
     this.#partition.setMembers?.(nodes, observers);
   }
 
-  /** Records that this node has and does not know to be committed. */
-  get unsureRecords(): number {
+  /** The number of local records that are not known to be committed. */
+  get uncommittedRecords(): number {
     return this.#partition.endOffset - this.#partition.highWatermark;
   }
 
-  /** The current voters. Null: the broker is alone. */
+  /** The current voters, or null on a standalone broker. */
   get members(): PartitionMembers | null {
     return this.#partition.members ?? null;
   }
 
-  /** Resolves when every record below `offset` was applied. */
+  /** Resolves when every record below `offset` has been applied. */
   whenApplied(offset: Offset): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (offset <= this.appliedOffset) return Promise.resolve();
     return new Promise((resolve, reject) => this.#waiters.push({ offset, resolve, reject }));
   }
 
-  /** Records in memory are applied at once. */
+  /** Applies cached records synchronously, and records that need a disk read asynchronously. */
   #applyCommitted(): void {
     while (this.#reading === null && this.#canApply && this.#readOffset < this.#partition.highWatermark) {
-      this.#passOver(this.#partition.startOffset);
+      this.#skipTo(this.#partition.startOffset);
       const from = this.#readOffset;
       try {
         const read = this.#partition.read(from, LIMITS.segmentReadBytes);
-        if (read instanceof Promise) this.#reading = this.#applyLater(read, from);
+        if (read instanceof Promise) this.#reading = this.#applyAsync(read, from);
         else this.#applyBatches(read);
       } catch (thrown) {
         this.#fail(thrown);
@@ -198,12 +204,13 @@ export class MetadataLog {
     return this.#failure === null && !this.#awaitsRebuild && this.#rebuilding === null;
   }
 
-  async #applyLater(read: Promise<readonly RecordBatch[]>, from: Offset): Promise<void> {
+  async #applyAsync(read: Promise<readonly RecordBatch[]>, from: Offset): Promise<void> {
     const partition = this.#partition;
     try {
       this.#applyBatches(await read);
     } catch (thrown) {
-      // Trimmed while it was read: a snapshot follows. Replaced: the new log is read instead.
+      // Not a failure if the records were trimmed during the read (a snapshot follows), or if the log was replaced (the
+      // new log is read instead).
       const isReplaced = partition !== this.#partition || this.#rebuilding !== null;
       if (from >= partition.startOffset && !isReplaced) this.#fail(thrown);
     }
@@ -211,8 +218,11 @@ export class MetadataLog {
     this.#applyCommitted();
   }
 
-  /** What there was below `offset` was trimmed. The leader sends a batch without records for it to whoever did not have it. */
-  #passOver(offset: Offset): void {
+  /**
+   * Skips the trimmed range below `offset`. A follower that missed the range receives an empty batch for it from the
+   * leader.
+   */
+  #skipTo(offset: Offset): void {
     if (this.#readOffset >= offset) return;
     this.#readOffset = offset;
     this.#needsSnapshot = true;
@@ -220,9 +230,12 @@ export class MetadataLog {
   }
 
   #applyBatches(batches: readonly RecordBatch[]): void {
-    assert(batches.length > 0, () => `the metadata log answers nothing at offset ${this.#readOffset} below its end`);
+    assert(
+      batches.length > 0,
+      () => `metadata log read returned no batch at offset ${this.#readOffset}, below the high watermark`,
+    );
     for (const batch of batches) {
-      if (batch.recordCount === 0) this.#passOver(batch.endOffset);
+      if (batch.recordCount === 0) this.#skipTo(batch.endOffset);
       else if (!batch.isControl) this.#applyBatch(batch);
       this.#readOffset = batch.endOffset;
       batch.refCount?.release();
@@ -231,14 +244,14 @@ export class MetadataLog {
     const waiters = this.#waiters;
     this.#waiters = waiters.filter(({ offset }) => offset > appliedOffset);
     for (const { offset, resolve } of waiters) if (offset <= appliedOffset) resolve();
-    this.#shorten();
+    this.#maybeSnapshot();
   }
 
   #applyBatch(batch: RecordBatch): void {
     const from = this.#readOffset;
     const read = readRecords(batch, { from });
     if (isRecordsDecodeError(read)) {
-      throw new SentinelError("storage_error", `The metadata log is damaged at offset ${from}: ${read.error}`);
+      throw new SentinelError("storage_error", `The metadata log is corrupt at offset ${from}: ${read.error}`);
     }
     const records = read.map((record) => parseRecord(record.value, record.offset));
     const [first] = records;
@@ -246,11 +259,12 @@ export class MetadataLog {
       if (!this.#needsSnapshot && first?.type !== "barrier") this.#apply(records);
       return;
     }
-    // One without a number is whole. Else only all parts together count: a crash may have ended them in the middle.
+    // A snapshot without a part number is complete. A multi-part snapshot is valid only with its last part, because a
+    // crash may have interrupted it.
     const part = first["part"] ?? 0;
     this.#snapshot = part === 0 ? records : [...this.#snapshot, ...records.slice(1)];
     if (first["part"] !== undefined && first["isLast"] !== true) return;
-    // A node that has applied every change knows all of it.
+    // A node that has applied every change already has the snapshot's state.
     if (this.#needsSnapshot) this.#apply(this.#snapshot);
     this.#needsSnapshot = false;
     this.#snapshot = [];
@@ -264,24 +278,24 @@ export class MetadataLog {
   }
 
   /**
-   * Resolves on the controller when it has applied all that is committed: a new one may be behind its log. A caller
-   * that decides a change from the current state waits for this first, and appends in the same turn. `not_leader` on
-   * any other node.
+   * Resolves on the controller once it has applied every committed record; a newly elected controller may lag behind
+   * its log. A caller that derives a change from the current state must await this first and then append in the same
+   * tick. Fails with `not_leader` on any other node.
    */
   async whenCurrent(): Promise<void> {
     while (this.appliedOffset < this.#partition.highWatermark) await this.whenApplied(this.#partition.highWatermark);
     assertLeads(this.#partition);
   }
 
-  /** Resolves when a majority has said that this node is still the controller. Fails with `not_leader`. */
+  /** Resolves when a quorum has confirmed that this node is still the controller. Fails with `not_leader`. */
   async confirmController(): Promise<void> {
     await this.#partition.confirmLeadership?.();
   }
 
   /**
-   * Appends the changes as one batch, all or none. They are committed, and applied here, when it resolves. `not_leader` on
-   * a node that is not the controller, and when it ceases to be it meanwhile: the changes may be committed then or not.
-   * Nothing is written if `buildInternalBatch` or `validate` rejects the changes.
+   * Appends the records atomically as one batch, and resolves when they are committed and applied locally. Fails with
+   * `not_leader` if this node is not the controller or loses leadership during the append; in the latter case the
+   * records may or may not be committed. Nothing is written if `buildInternalBatch` or `validate` rejects the records.
    */
   async append(records: readonly MetadataRecord[]): Promise<void> {
     await this.#appendBatch(this.#batchOf(records));
@@ -295,34 +309,37 @@ export class MetadataLog {
     await this.whenApplied(first + recordCount);
   }
 
-  /** Commits a record that says nothing, which a deposed controller cannot. Returns an offset behind it. */
+  /** Commits a no-op record, which a deposed controller cannot do. Returns an offset after that record. */
   async appendBarrier(): Promise<Offset> {
     await this.append([{ type: "barrier" }]);
     return this.appliedOffset;
   }
 
-  /** Between two changes: when all that was appended is applied. A snapshot that fails is tried again after the next one. */
-  #shorten(): void {
-    const isDue = !this.#isShortening && this.#state !== null && this.#partition.isLeader &&
-      this.appliedOffset === this.#partition.endOffset && this.isLongFor(this.#state.size);
+  /**
+   * Writes a snapshot if one is due and every appended record has been applied. A failed snapshot is retried after the
+   * next change.
+   */
+  #maybeSnapshot(): void {
+    const isDue = !this.#isSnapshotting && this.#state !== null && this.#partition.isLeader &&
+      this.appliedOffset === this.#partition.endOffset && this.isSnapshotDue(this.#state.size);
     if (!isDue) return;
-    this.#isShortening = true;
+    this.#isSnapshotting = true;
     const end = (): void => {
-      this.#isShortening = false;
+      this.#isSnapshotting = false;
     };
     this.snapshot(this.#state!.records()).then(end, end);
   }
 
   /**
-   * Writes everything that is, in batches that any reader takes, and drops what led to it. All of it is appended at once: no
-   * change comes in between.
+   * Writes a snapshot, split into batches that every reader accepts, and then trims the log before it. All parts are
+   * appended in the same tick, so no change can come between them.
    */
   async snapshot(records: readonly MetadataRecord[]): Promise<void> {
     const from = this.#partition.endOffset;
-    const parts = partsOf(records);
+    const parts = splitIntoParts(records);
     // Validate all parts before appending any, so that a rejected snapshot does not grow the log at every attempt.
-    const batches = parts.map((some, part) =>
-      this.#batchOf([{ type: "snapshot", part, isLast: part === parts.length - 1 }, ...some])
+    const batches = parts.map((partRecords, part) =>
+      this.#batchOf([{ type: "snapshot", part, isLast: part === parts.length - 1 }, ...partRecords])
     );
     await Promise.all(batches.map((batch) => this.#appendBatch(batch)));
     await this.#partition.trimBefore(from);
@@ -347,8 +364,8 @@ export class MetadataLog {
   }
 }
 
-/** The records in pieces of about a megabyte; one piece without any. */
-function partsOf(records: readonly MetadataRecord[]): MetadataRecord[][] {
+/** Splits the records into parts of about one megabyte. Returns one empty part if there are no records. */
+function splitIntoParts(records: readonly MetadataRecord[]): MetadataRecord[][] {
   const parts: MetadataRecord[][] = [[]];
   let chars = 0;
   for (const record of records) {
@@ -371,7 +388,10 @@ function parseRecord(value: Uint8Array | null, offset: number): MetadataRecord {
       return parsed as MetadataRecord;
     }
   } catch (thrown) {
-    throw new SentinelError("storage_error", `The metadata log is damaged at offset ${offset}`, { cause: thrown });
+    throw new SentinelError("storage_error", `The metadata log is corrupt at offset ${offset}`, { cause: thrown });
   }
-  throw new SentinelError("storage_error", `The metadata log has no record of ours at offset ${offset}`);
+  throw new SentinelError(
+    "storage_error",
+    `The metadata log record at offset ${offset} is not a JSON object with a type`,
+  );
 }

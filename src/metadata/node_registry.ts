@@ -1,6 +1,6 @@
 /**
- * The nodes of the cluster, as the metadata log tells of them: those that founded it, and who came or went since. Each has a
- * vote on every change of the metadata, but for one that leaves and for the second of two.
+ * The cluster's nodes according to the metadata log: the initial voters, adjusted for nodes that have joined or left
+ * since. Every node is a voter of the metadata log, except for leaving nodes and the second node of a two-node cluster.
  */
 import { formatAddress, parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -17,7 +17,7 @@ export interface NodeRegistryOptions {
   readonly metadata: MetadataLog;
 }
 
-/** A newcomer's id, and all nodes that there are now. */
+/** The id assigned to a joining node, and the current nodes of the cluster. */
 export interface NodeRegistration {
   readonly nodeId: NodeId;
   readonly nodes: readonly InitialVoter[];
@@ -27,20 +27,20 @@ export class NodeRegistry {
   readonly #options: NodeRegistryOptions;
   readonly #nodes: Map<NodeId, InitialVoter>;
   /** Ids of nodes that were removed: they are never reused. */
-  readonly #gone = new Set<NodeId>();
-  /** Those that are removed as soon as nothing needs them. */
+  readonly #removed = new Set<NodeId>();
+  /** Nodes that will be removed once they have no replicas and no vote. */
   readonly #leaving = new Set<NodeId>();
   readonly #mutex = new Mutex();
-  /** A snapshot has begun, and has named no node yet. */
-  #isAnew = false;
+  /** True from the start of a snapshot until its first node record. */
+  #isResetPending = false;
   #isChanged = false;
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
-    this.#nodes = new Map(options.member.founders.map((founder) => [founder.id, founder]));
+    this.#nodes = new Map(options.member.initialVoters.map((founder) => [founder.id, founder]));
   }
 
-  /** All nodes, also those that leave. */
+  /** The ids of all nodes, including leaving ones. */
   get ids(): NodeId[] {
     return [...this.#nodes.keys()];
   }
@@ -49,24 +49,24 @@ export class NodeRegistry {
     return [...this.#leaving];
   }
 
-  /** Takes over a record of the metadata log; false: it is for others too, or not one of these. */
+  /** Applies a metadata record. Returns false if other tables must also see the record. */
   apply(record: MetadataRecord): boolean {
-    if (record.type === "snapshot") this.#isAnew = true;
+    if (record.type === "snapshot") this.#isResetPending = true;
     if (!this.validate(record)) return false;
-    // A cluster whose nodes never changed has no records of them.
-    if (this.#isAnew) {
+    // Clear lazily, because a cluster whose membership never changed has no node records.
+    if (this.#isResetPending) {
       this.#nodes.clear();
       this.#leaving.clear();
-      this.#gone.clear();
+      this.#removed.clear();
     }
-    this.#isAnew = false;
+    this.#isResetPending = false;
     this.#isChanged = true;
     const id = idOf(record);
     if (record.type === "node_leaves") this.#leaving.add(id);
     else if (record.type === "node_gone") {
       this.#leaving.delete(id);
       this.#nodes.delete(id);
-      this.#gone.add(id);
+      this.#removed.add(id);
     } else {
       this.#leaving.delete(id);
       this.#nodes.set(id, nodeOf(record));
@@ -82,71 +82,80 @@ export class NodeRegistry {
     return true;
   }
 
-  /** Their records for a snapshot. */
+  /** Returns the node records for a snapshot. */
   snapshot(): MetadataRecord[] {
     return [
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
-      ...[...this.#gone].map((id) => ({ type: "node_gone", id })),
+      ...[...this.#removed].map((id) => ({ type: "node_gone", id })),
     ];
   }
 
-  /** Records were applied: this node reaches those that there are now. */
+  /** Called after records were applied. Updates the peer connections and the voters if the set of nodes has changed. */
   follow(): void {
-    // The snapshot of a broker that stood alone names no node.
-    this.#isAnew = false;
+    // The snapshot of a standalone broker has no node records.
+    this.#isResetPending = false;
     if (!this.#isChanged) return;
     this.#isChanged = false;
-    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#gone]);
-    this.keepVoters().catch(() => {});
+    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#removed]);
+    this.reconcileVoters().catch(() => {});
   }
 
-  /** A controller that knows all that was decided brings the votes on the metadata in line with it. */
-  async keepVoters(): Promise<void> {
+  /**
+   * On the controller, waits for the metadata to be current and then updates the voters of the metadata log to match
+   * it.
+   */
+  async reconcileVoters(): Promise<void> {
     const { metadata, member } = this.#options;
     // The view from before this node became leader may be stale.
     metadata.setMembers([]);
     await metadata.whenCurrent();
-    const { nodes: staying, node: me, view } = member;
-    // Two voters would both be needed.
-    const one = staying.includes(me) ? me : staying.find((id) => view.isUp(id)) ?? staying[0]!;
-    const voters = staying.length === 2 ? [one] : staying;
+    const { nodes: remaining, node: self, view } = member;
+    // With two voters, the loss of either would lose the quorum, so use only one.
+    const soleVoter = remaining.includes(self) ? self : remaining.find((id) => view.isUp(id)) ?? remaining[0]!;
+    const voters = remaining.length === 2 ? [soleVoter] : remaining;
     metadata.setMembers(voters, this.ids.filter((id) => !voters.includes(id)));
   }
 
-  /** Says that a node leaves, unless it does or has. `check` gets those that would stay, and may refuse. */
-  leave(id: NodeId, check: (staying: readonly NodeId[]) => void): Promise<void> {
+  /**
+   * Marks a node as leaving, unless it is already leaving or removed. `check` receives the remaining nodes and can
+   * throw to reject the removal.
+   */
+  leave(id: NodeId, check: (remaining: readonly NodeId[]) => void): Promise<void> {
     return this.#mutex.run(async () => {
       const { metadata, member } = this.#options;
       await metadata.whenCurrent();
-      if (this.#leaving.has(id) || this.#gone.has(id)) return;
+      if (this.#leaving.has(id) || this.#removed.has(id)) return;
       if (!this.#nodes.has(id)) {
-        throw new SentinelError("invalid_parameter", `There is no node ${id}; the cluster has ${this.ids.join(", ")}`);
+        throw new SentinelError(
+          "invalid_parameter",
+          `Node ${id} does not exist. The cluster has nodes ${this.ids.join(", ")}`,
+        );
       }
       check(member.nodes.filter((other) => other !== id));
       await metadata.append([{ type: "node_leaves", id }]);
     });
   }
 
-  /** These nodes have no replica and no vote any more. From now on they are refused. */
+  /** Permanently removes nodes that no longer have a replica or a vote. Their connections are rejected from then on. */
   async forget(ids: readonly NodeId[]): Promise<void> {
     if (ids.length > 0) await this.#options.metadata.append(ids.map((id) => ({ type: "node_gone", id })));
   }
 
-  /** All others are lost. This one stays, also if it was about to leave. */
+  /** Removes all other nodes after they were lost. Node `id` remains, even if it was leaving. */
   async keepOnly(id: NodeId): Promise<void> {
     const { metadata, member } = this.#options;
-    await metadata.append([nodeRecord(member.founders.find((node) => node.id === id)!)]);
+    await metadata.append([nodeRecord(member.initialVoters.find((node) => node.id === id)!)]);
     await this.forget(this.ids.filter((other) => other !== id));
   }
 
-  /** Gives an empty node its id. One that asks again, since it did not hear the answer, gets the same. */
+  /** Assigns an id to a joining node. Idempotent: a node that retries after a lost response receives the same id. */
   register({ directoryId, address }: JoiningNode): Promise<NodeRegistration> {
     return this.#mutex.run(async () => {
       const { metadata } = this.#options;
       await metadata.whenCurrent();
       const known = [...this.#nodes.values()].find((node) => node.directoryId === directoryId);
-      const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#gone);
+      const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#removed);
       if (known === undefined) {
         if (this.#nodes.size >= LIMITS.initialVotersMax) {
           const detail = `The cluster has ${this.#nodes.size} nodes, which is the limit: ${
@@ -167,17 +176,17 @@ function nodeRecord({ id, address, directoryId }: InitialVoter): MetadataRecord 
 
 function idOf(record: MetadataRecord): NodeId {
   const { id } = record;
-  if (typeof id !== "number" || !Number.isSafeInteger(id)) throw damaged(record);
+  if (typeof id !== "number" || !Number.isSafeInteger(id)) throw invalidRecordError(record);
   return id;
 }
 
 function nodeOf(record: MetadataRecord): InitialVoter {
   const { address: text, directoryId } = record;
   const address = typeof text === "string" ? parseAddress(text) : null;
-  if (address === null || typeof directoryId !== "string") throw damaged(record);
+  if (address === null || typeof directoryId !== "string") throw invalidRecordError(record);
   return { id: idOf(record), address, directoryId };
 }
 
-function damaged({ type }: MetadataRecord): SentinelError {
-  return new SentinelError("storage_error", `A ${type} record of the metadata log is not valid`);
+function invalidRecordError({ type }: MetadataRecord): SentinelError {
+  return new SentinelError("storage_error", `Invalid ${type} record in the metadata log`);
 }

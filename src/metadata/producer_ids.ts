@@ -1,37 +1,34 @@
 /**
- * Producer ids, each given once for ever. They come in blocks: a record in the metadata log says up to where ids may have
- * been given, and is durable before the first of them is. A crash loses the rest of a block.
+ * Allocates producer ids, which are never reused. Ids are reserved in blocks: a metadata record stores the end of the
+ * block, and is durable before any id of the block is issued. A crash discards the rest of the block.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 
-/** More than any broker gives out, and few enough that the numbers stay exact for 280,000 years. */
-const IDS_A_MILLISECOND = 1_000;
+/** Higher than any broker's allocation rate, and low enough that ids remain safe integers for 280,000 years. */
+const IDS_PER_MILLISECOND = 1_000;
 
 export class ProducerIdAllocator {
   readonly #metadata: Pick<MetadataLog, "append" | "whenCurrent">;
   readonly #openedMs: TimestampMs;
-  /** This node gives out the ids from `next` on, below `end`. */
+  /** This node issues ids from `next` (inclusive) to `end` (exclusive). */
   #block = { next: 0, end: 0 };
-  /** Ids below it are reserved, by whichever node. */
+  /** All ids below this value have been reserved by some node. */
   #reserved = 0;
   #reserving: Promise<void> | null = null;
 
   /**
-   * `openedMs`: an empty log begins with ids of its own time. The producers of a broker that lost its data, or keeps all in
-   * memory, may go on: new ones must not get their ids.
+   * With an empty metadata log, the first id is derived from `openedMs`. Producers can outlive a broker that lost its
+   * data or runs in memory, and new producers must not receive their ids.
    */
   constructor(metadata: Pick<MetadataLog, "append" | "whenCurrent">, openedMs: TimestampMs) {
     this.#metadata = metadata;
     this.#openedMs = openedMs;
   }
 
-  /**
-   * Takes over a record of the metadata log; false: it is not one of these. Ids that were reserved earlier count as
-   * used.
-   */
+  /** Applies a metadata record. Returns false for records of other tables. Previously reserved ids count as used. */
   apply(record: MetadataRecord): boolean {
     if (!this.validate(record)) return false;
     this.#reserved = record["reserved"] as number;
@@ -43,32 +40,36 @@ export class ProducerIdAllocator {
     if (record.type !== "producer_ids") return false;
     const { reserved } = record;
     if (typeof reserved !== "number" || !Number.isSafeInteger(reserved) || reserved < this.#reserved) {
-      throw new SentinelError("storage_error", `The metadata log reserves producer ids up to ${reserved}`);
+      throw new SentinelError(
+        "storage_error",
+        `Invalid producer_ids record in the metadata log: reserved is ${reserved}, expected an integer of at ` +
+          `least ${this.#reserved}`,
+      );
     }
     return true;
   }
 
-  /** Their records for a snapshot. */
+  /** Returns the producer id records for a snapshot. */
   snapshot(): MetadataRecord[] {
     return this.#reserved === 0 ? [] : [{ type: "producer_ids", reserved: this.#reserved }];
   }
 
-  /** An id that was never given out. Fails as the metadata log does. */
+  /** Returns an id that has never been issued. Propagates errors from the metadata log. */
   async next(): Promise<ProducerId> {
     while (this.#block.next === this.#block.end) await (this.#reserving ??= this.#reserve());
     return BigInt(this.#block.next++);
   }
 
-  /** After a part of the metadata log was lost: passes over all ids that it can have reserved. */
+  /** Called after part of the metadata log was lost. Skips every id that the lost records could have reserved. */
   async skipLost(): Promise<void> {
-    const reserved = Math.max(this.#reserved + LIMITS.producerIdBlock, this.#openedMs * IDS_A_MILLISECOND);
+    const reserved = Math.max(this.#reserved + LIMITS.producerIdBlock, this.#openedMs * IDS_PER_MILLISECOND);
     await this.#metadata.append([{ type: "producer_ids", reserved }]);
   }
 
   async #reserve(): Promise<void> {
     try {
       await this.#metadata.whenCurrent();
-      const next = this.#reserved === 0 ? this.#openedMs * IDS_A_MILLISECOND : this.#reserved;
+      const next = this.#reserved === 0 ? this.#openedMs * IDS_PER_MILLISECOND : this.#reserved;
       const end = next + LIMITS.producerIdBlock;
       await this.#metadata.append([{ type: "producer_ids", reserved: end }]);
       this.#block = { next, end };

@@ -1,7 +1,7 @@
 /**
- * The settings of a topic, checked and in the form that the broker works with. Values are strings on every face. A
- * setting is refused only when accepting it would promise what the broker does not do. Faults are in Kafka's words,
- * which its tools' users know.
+ * Validates topic configs and resolves them into the typed form that the broker uses. Values are strings in every
+ * protocol. A config is rejected only if accepting it would promise behavior that the broker does not provide. Error
+ * messages use Kafka's wording, which users of its tools already know.
  */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -20,40 +20,40 @@ import {
   INT64_MIN,
   type SettingType,
   TOPIC_SETTINGS,
+  topicConfigDefinition,
   type TopicSettingName,
-  topicSettingRow,
 } from "./topic_config_definitions.ts";
 
 /** The configs that are set explicitly, even if to their default value. */
 export type TopicConfig = Readonly<Record<string, string>>;
 
-/** What the broker itself decides where a topic says nothing. */
+/** Broker-level defaults for configs that a topic does not set. */
 export interface TopicConfigDefaults {
   readonly durability: Durability;
   readonly engine: StorageEngine;
-  /** Below Kafka's 1 MiB only for tests. */
+  /** Only tests set this below Kafka's minimum of 1 MiB. */
   readonly segmentBytesMin: number;
   readonly hasBucket?: boolean;
 }
 
-/** A setting as it is described. */
+/** A topic config definition as reported to clients. */
 export interface DescribedSetting {
   readonly name: string;
   readonly type: ConfigType;
   readonly default: string;
   readonly documentation: string;
-  /** The broker's setting that gives the default, by Kafka's name. */
+  /** The Kafka name of the broker config that provides the default. */
   readonly brokerName: string | undefined;
 }
 
-/** Every setting that a topic has, sorted by name. */
+/** Returns the definitions of all topic configs, sorted by name. */
 export function describedSettings(defaults: TopicConfigDefaults): DescribedSetting[] {
-  return Object.entries<ConfigDefinition>(TOPIC_SETTINGS).map(([name, row]): DescribedSetting => ({
+  return Object.entries<ConfigDefinition>(TOPIC_SETTINGS).map(([name, definition]): DescribedSetting => ({
     name,
-    type: settingType(row),
+    type: settingType(definition),
     default: defaultOf(name as TopicSettingName, defaults),
-    documentation: row.documentation,
-    brokerName: row.brokerName,
+    documentation: definition.documentation,
+    brokerName: definition.brokerName,
   })).sort((left, right) => (left.name < right.name ? -1 : left.name > right.name ? 1 : 0));
 }
 
@@ -73,15 +73,15 @@ function settingType({ type }: ConfigDefinition): ConfigType {
   }
 }
 
-/** Whether a setting's value is a list, to which values can be added. */
+/** Whether a config is a list, and therefore supports APPEND and SUBTRACT. */
 export function isListSetting(name: string): boolean {
-  const kind = topicSettingRow(name)?.type.kind;
+  const kind = topicConfigDefinition(name)?.type.kind;
   return kind === "list" || kind === "replicas";
 }
 
-/** What is wrong with a setting, or null. */
-export function topicSettingFault(name: string, value: string, defaults: TopicConfigDefaults): string | null {
-  const type = topicSettingRow(name)?.type;
+/** Returns an error message if the name or value is invalid, otherwise null. */
+export function validateTopicSetting(name: string, value: string, defaults: TopicConfigDefaults): string | null {
+  const type = topicConfigDefinition(name)?.type;
   if (type === undefined) return `Unknown topic config name: ${name}`;
   const sizeBytes = utf8Bytes(value);
   if (sizeBytes > LIMITS.configValueBytesMax) {
@@ -90,29 +90,31 @@ export function topicSettingFault(name: string, value: string, defaults: TopicCo
   }
   switch (type.kind) {
     case "boolean":
-      return booleanFault(name, value, defaults);
+      return validateBoolean(name, value, defaults);
     case "choice":
-      return choiceFault(name, value, type);
+      return validateChoice(name, value, type);
     case "list": {
       if (value.trim() === "") return null;
-      const wrong = listOf(value).find((item) => !type.values.includes(item));
-      return wrong === undefined ? null : `${badValue(name, wrong)}: String must be one of: ${type.values.join(", ")}`;
+      const invalid = listOf(value).find((item) => !type.values.includes(item));
+      return invalid === undefined
+        ? null
+        : `${invalidValue(name, invalid)}: String must be one of: ${type.values.join(", ")}`;
     }
     case "replicas":
       return validateReplicaList(name, value);
     case "ratio":
-      return ratioFault(name, value);
+      return validateRatio(name, value);
     case "integer":
-      return integerFault(name, value, type, defaults);
+      return validateInteger(name, value, type, defaults);
   }
 }
 
-function booleanFault(name: string, value: string, { hasBucket }: TopicConfigDefaults): string | null {
-  const word = value.trim().toLowerCase();
-  if (word !== "true" && word !== "false") {
-    return `${badValue(name, value)}: Expected value to be either true or false`;
+function validateBoolean(name: string, value: string, { hasBucket }: TopicConfigDefaults): string | null {
+  const lowercase = value.trim().toLowerCase();
+  if (lowercase !== "true" && lowercase !== "false") {
+    return `${invalidValue(name, value)}: Expected value to be either true or false`;
   }
-  if (name !== REMOTE_STORAGE || word === "false" || hasBucket) return null;
+  if (name !== REMOTE_STORAGE || lowercase === "false" || hasBucket) return null;
   return "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.";
 }
 
@@ -122,24 +124,24 @@ function validateReplicaList(name: string, value: string): string | null {
     return null;
   }
   return `${
-    badValue(name, `[${items.join(", ")}]`)
+    invalidValue(name, `[${items.join(", ")}]`)
   }: ${name} must be the literal '*' or a list of replicas in the following format: ` +
     "[partitionId]:[brokerId],[partitionId]:[brokerId],...";
 }
 
-function choiceFault(name: string, value: string, type: SettingType & { kind: "choice" }): string | null {
+function validateChoice(name: string, value: string, type: SettingType & { kind: "choice" }): string | null {
   if (type.values.includes(value)) return null;
-  return `${badValue(name, value)}: String must be one of: ${type.values.join(", ")}`;
+  return `${invalidValue(name, value)}: String must be one of: ${type.values.join(", ")}`;
 }
 
-function ratioFault(name: string, value: string): string | null {
+function validateRatio(name: string, value: string): string | null {
   const number = ratioOf(value);
-  if (number === null) return `${badValue(name, value)}: Not a number of type DOUBLE`;
-  if (number < 0) return `${badValue(name, value)}: Value must be at least 0`;
-  return number > 1 ? `${badValue(name, value)}: Value must be no more than 1` : null;
+  if (number === null) return `${invalidValue(name, value)}: Not a number of type DOUBLE`;
+  if (number < 0) return `${invalidValue(name, value)}: Value must be at least 0`;
+  return number > 1 ? `${invalidValue(name, value)}: Value must be no more than 1` : null;
 }
 
-function integerFault(
+function validateInteger(
   name: string,
   value: string,
   type: SettingType & { kind: "integer" },
@@ -149,22 +151,22 @@ function integerFault(
   const isLong = max > INT32_MAX;
   const number = integerOf(value);
   if (number === null || number < (isLong ? INT64_MIN : INT32_MIN) || number > (isLong ? INT64_MAX : INT32_MAX)) {
-    return `${badValue(name, value)}: Not a number of type ${isLong ? "LONG" : "INT"}`;
+    return `${invalidValue(name, value)}: Not a number of type ${isLong ? "LONG" : "INT"}`;
   }
   const min = name === "segment.bytes" ? Math.min(type.min, defaults.segmentBytesMin) : type.min;
-  if (number < min) return `${badValue(name, value)}: Value must be at least ${min}`;
-  if (!isLong && number > max) return `${badValue(name, value)}: Value must be no more than ${max}`;
+  if (number < min) return `${invalidValue(name, value)}: Value must be at least ${min}`;
+  if (!isLong && number > max) return `${invalidValue(name, value)}: Value must be no more than ${max}`;
   if (name === "compression.gzip.level" && number === 0n) {
-    return `${badValue(name, value)}: Value must be between 1 and 9 or equal to -1`;
+    return `${invalidValue(name, value)}: Value must be between 1 and 9 or equal to -1`;
   }
   return null;
 }
 
-function badValue(name: string, value: string): string {
+function invalidValue(name: string, value: string): string {
   return `Invalid value ${value} for configuration ${name}`;
 }
 
-/** As Java reads numbers, which takes blanks around them and a plus sign. */
+/** Parses an integer as Kafka's Java code does, allowing surrounding whitespace and a plus sign. */
 function integerOf(value: string): bigint | null {
   const digits = value.trim();
   return /^[+-]?\d{1,40}$/.test(digits) ? BigInt(digits.startsWith("+") ? digits.slice(1) : digits) : null;
@@ -180,37 +182,41 @@ function listOf(value: string): string[] {
   return value.split(",").map((item) => item.trim());
 }
 
-/** Validates configs and converts their values to canonical form. Fails with `invalid_config`, one fault for each bad setting. */
+/**
+ * Validates configs and converts their values to canonical form. Throws `invalid_config` with one error per invalid
+ * config.
+ */
 export function normalizeTopicConfig(
   config: Readonly<Record<string, string>>,
   defaults: TopicConfigDefaults,
 ): TopicConfig {
-  const faults: { pointer: string; detail: string }[] = [];
-  const kept: Record<string, string> = {};
+  const errors: { pointer: string; detail: string }[] = [];
+  const normalized: Record<string, string> = {};
   for (const [name, value] of unknownFirst(config)) {
-    const fault = topicSettingFault(name, value, defaults);
-    if (fault !== null) {
-      faults.push({ pointer: `/config/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`, detail: fault });
+    const error = validateTopicSetting(name, value, defaults);
+    if (error !== null) {
+      errors.push({ pointer: `/config/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`, detail: error });
     } else {
-      kept[name] = canonical(name as TopicSettingName, value);
+      normalized[name] = canonical(name as TopicSettingName, value);
     }
   }
-  if (faults.length === 0) faults.push(...lagFaults(kept), ...flushFaults(kept, defaults));
-  if (faults.length > 0) {
-    throw new SentinelError("invalid_config", faults.map((fault) => fault.detail).join("; "), { errors: faults });
+  if (errors.length === 0) errors.push(...compactionLagErrors(normalized), ...flushErrors(normalized, defaults));
+  if (errors.length > 0) {
+    throw new SentinelError("invalid_config", errors.map((error) => error.detail).join("; "), { errors });
   }
-  return kept;
+  return normalized;
 }
 
-/** Kafka looks at all names before it looks at values. */
+/** Kafka validates all names before it validates any value. */
 function unknownFirst(config: Readonly<Record<string, string>>): (readonly [name: string, value: string])[] {
-  const isKnown = ([name]: readonly [name: string, value: string]): boolean => topicSettingRow(name) !== undefined;
+  const isKnown = ([name]: readonly [name: string, value: string]): boolean =>
+    topicConfigDefinition(name) !== undefined;
   const settings = Object.entries(config);
   return [...settings.filter((setting) => !isKnown(setting)), ...settings.filter(isKnown)];
 }
 
-/** In Kafka's words. */
-export function lagFaults(config: TopicConfig): { pointer: string; detail: string }[] {
+/** Checks that the minimum compaction lag does not exceed the maximum. The message is Kafka's. */
+export function compactionLagErrors(config: TopicConfig): { pointer: string; detail: string }[] {
   const min = config["min.compaction.lag.ms"] ?? TOPIC_SETTINGS["min.compaction.lag.ms"].default;
   const max = config["max.compaction.lag.ms"] ?? TOPIC_SETTINGS["max.compaction.lag.ms"].default;
   if (BigInt(min) <= BigInt(max)) return [];
@@ -218,26 +224,26 @@ export function lagFaults(config: TopicConfig): { pointer: string; detail: strin
   return [{ pointer: "/config/min.compaction.lag.ms", detail }];
 }
 
-/** Syncs that a topic asks for come before each acknowledgement with durability fsync alone. */
-function flushFaults(config: TopicConfig, defaults: TopicConfigDefaults): { pointer: string; detail: string }[] {
+/** Rejects `flush.messages` and `flush.ms` unless durability is fsync, the only mode that satisfies them. */
+function flushErrors(config: TopicConfig, defaults: TopicConfigDefaults): { pointer: string; detail: string }[] {
   const durability = config["durability"] ?? defaults.durability;
   if (durability === "fsync") return [];
   const requestsSync = (name: TopicSettingName): boolean =>
     name in config && config[name] !== defaultOf(name, defaults);
   return (["flush.messages", "flush.ms"] as const).filter(requestsSync).map((name) => ({
     pointer: `/config/${name}`,
-    detail: `${badValue(name, config[name]!)}: The topic's durability is ${durability}, with which nothing is synced ` +
-      `for ${name}; set durability=fsync or leave ${name} out`,
+    detail: `${invalidValue(name, config[name]!)}: The topic's durability is ${durability}, which ignores ` +
+      `${name}. Set durability=fsync or remove ${name}`,
   }));
 }
 
-/** A topic's settings in the form that the broker works with. */
+/** The resolved config of a topic. */
 export interface TopicSettings {
   readonly replica: ReplicaSettings;
   readonly batchBytesMax: number;
-  /** Each record has a key, by which older ones are superseded. */
+  /** If true, every record must have a key, and supersedes older records with that key. */
   readonly isCompacted: boolean;
-  /** How batches are stored; null: as they came. */
+  /** The codec of stored batches, or null to keep the producer's codec. */
   readonly codec: Codec | "none" | null;
   /** The compression level, for codecs that have levels. */
   readonly codecLevel: number | undefined;
@@ -265,13 +271,19 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
     timestampBeforeMsMax: number("message.timestamp.before.max.ms"),
     replica: {
       durability: text("durability") as Durability,
-      ...(isInBucket({ config }) ? inTwoTiers(log, number) : { log }),
+      ...(isTiered({ config }) ? tieredLogSettings(log, number) : { log }),
     },
   };
 }
 
-/** `retention.*` is about the whole log, and `local.retention.*` about the disk; −2: the same. */
-function inTwoTiers(log: LogSettings, number: (name: TopicSettingName) => number): Omit<ReplicaSettings, "durability"> {
+/**
+ * `retention.*` applies to the entire log and `local.retention.*` to the local log. A local value of -2 means the same
+ * as `retention.*`.
+ */
+function tieredLogSettings(
+  log: LogSettings,
+  number: (name: TopicSettingName) => number,
+): Omit<ReplicaSettings, "durability"> {
   const local = (unit: "ms" | "bytes"): number =>
     number(number(`local.retention.${unit}`) === -2 ? `retention.${unit}` : `local.retention.${unit}`);
   return { bucket: log, log: { ...log, retentionMs: local("ms"), retentionBytes: local("bytes") } };
@@ -303,7 +315,7 @@ function logSettings(
   return { ...settings, compaction };
 }
 
-/** One way to write each value: `007` is 7, and must be found equal to it. */
+/** Returns the canonical form of a value, so that `007` and `7` compare as equal. */
 export function canonical(name: TopicSettingName, value: string): string {
   switch (TOPIC_SETTINGS[name].type.kind) {
     case "integer":
@@ -325,18 +337,21 @@ function defaultOf(name: TopicSettingName, defaults: TopicConfigDefaults): strin
   return name === "durability" ? defaults.durability : TOPIC_SETTINGS[name].default;
 }
 
-/** What is to become of a topic's settings (Kafka's IncrementalAlterConfigs and AlterConfigs). Pure. */
+/** Config changes, as in Kafka's IncrementalAlterConfigs and AlterConfigs. */
 
-/** Text sets, null returns to the default; a setting that is a list can get and lose values. */
+/** A string sets the value, and null resets it to the default. List configs also support append and subtract. */
 export type ConfigChange = string | null | { readonly append: string } | { readonly subtract: string };
 
 export interface ConfigChanges {
   readonly changes: Readonly<Record<string, ConfigChange>>;
-  /** What is not named returns to its default; else it stays. */
+  /** If true, configs that are not listed are reset to their defaults. Otherwise they keep their values. */
   readonly replacesAll: boolean;
 }
 
-/** The settings afterwards, not yet checked. Fails with `invalid_config` when a list is asked for where there is none. */
+/**
+ * Applies the changes without validating the result. Throws `invalid_config` for an append or subtract on a non-list
+ * config.
+ */
 export function changedConfig(
   current: TopicConfig,
   { changes, replacesAll }: ConfigChanges,
@@ -351,7 +366,7 @@ export function changedConfig(
   return Object.fromEntries(merged);
 }
 
-/** Values that are there already are not added twice, those that are not there are not missed: as Kafka does. */
+/** As in Kafka, appending an existing value or subtracting a missing one has no effect. */
 function changedList(
   name: string,
   current: string | undefined,
@@ -363,7 +378,7 @@ function changedList(
     const detail = `Can't ${isAppend ? "APPEND" : "SUBTRACT"} to key ${name} because its type is not LIST.`;
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
   }
-  const before = current ?? describedSettings(defaults).find((row) => row.name === name)?.default ?? "";
+  const before = current ?? describedSettings(defaults).find((definition) => definition.name === name)?.default ?? "";
   const values = nonEmptyItems(before);
   const named = nonEmptyItems(isAppend ? change.append : change.subtract);
   const after = isAppend ? [...new Set([...values, ...named])] : values.filter((value) => !named.includes(value));
@@ -375,91 +390,91 @@ function nonEmptyItems(value: string): string[] {
 }
 
 /**
- * A topic's `remote.storage.enable`. A broker with a bucket sets it for each topic that can have it and does not say no.
- * It stands in the metadata, so that a broker which is started without its bucket knows what it lacks. Pure.
+ * A broker with tiered storage sets `remote.storage.enable` on every eligible topic that does not opt out. The value is
+ * stored in the metadata, so that a broker started without `--bucket` knows which topics have remote data.
  */
 
 export const REMOTE_STORAGE = "remote.storage.enable";
 const DELETE_ON_DISABLE = "remote.log.delete.on.disable";
 
-export function isInBucket({ config }: Pick<StoredSettings, "config">): boolean {
+export function isTiered({ config }: Pick<StoredSettings, "config">): boolean {
   return config[REMOTE_STORAGE] === "true";
 }
 
-/** Why a topic cannot be in a bucket, or null. */
-export function bucketObstacle({ engine, config }: StoredSettings): string | null {
+/** Returns the config that makes a topic ineligible for tiered storage, or null. */
+export function tieredStorageConflict({ engine, config }: StoredSettings): string | null {
   if (engine !== "log") return `storage.engine=${engine}`;
   return config["cleanup.policy"]?.includes("compact") ? "cleanup.policy=compact" : null;
 }
 
-/** What a topic's settings become; `before` is empty for a new one. Fails with `invalid_config`. */
+/** Resolves and validates `remote.storage.enable`. `before` is empty for a new topic. Throws `invalid_config`. */
 export function withRemoteStorage(
   name: string,
   before: TopicConfig,
   after: StoredSettings,
   { hasBucket = false }: TopicConfigDefaults,
 ): StoredSettings {
-  const refuse = (reason: string): never => {
+  const reject = (reason: string): never => {
     const detail = `Invalid value for configuration ${REMOTE_STORAGE}: The topic ${name} ${reason}`;
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${REMOTE_STORAGE}`, detail }] });
   };
-  const obstacle = bucketObstacle(after);
+  const conflict = tieredStorageConflict(after);
   // Without tiered storage, "false" is an ordinary override that can be removed again.
-  const isSticky = hasBucket || isInBucket({ config: before }) || before[DELETE_ON_DISABLE] === "true";
+  const isSticky = hasBucket || isTiered({ config: before }) || before[DELETE_ON_DISABLE] === "true";
   const previous = isSticky ? before[REMOTE_STORAGE] : undefined;
-  const value = after.config[REMOTE_STORAGE] ?? previous ?? (hasBucket && !obstacle ? "true" : null);
+  const value = after.config[REMOTE_STORAGE] ?? previous ?? (hasBucket && !conflict ? "true" : null);
   if (value === null) return after;
   const config: Record<string, string> = { ...after.config, [REMOTE_STORAGE]: value };
-  if (value === "true" && obstacle !== null) refuse(`cannot have ${obstacle} and be in a bucket`);
-  if (value === "false" && isInBucket({ config: before }) && config[DELETE_ON_DISABLE] !== "true") {
-    refuse(`would lose what only the bucket has; set ${DELETE_ON_DISABLE}=true with it, if it should`);
+  if (value === "true" && conflict !== null) reject(`cannot use tiered storage with ${conflict}`);
+  if (value === "false" && isTiered({ config: before }) && config[DELETE_ON_DISABLE] !== "true") {
+    reject(`would lose the records that exist only in the object store. Also set ${DELETE_ON_DISABLE}=true to confirm`);
   }
-  // Its old objects may be there still, or be half removed.
+  // Tiered storage cannot be re-enabled, because the old objects may still exist or be partly deleted.
   if (before[REMOTE_STORAGE] === "false" && before[DELETE_ON_DISABLE] === "true") {
-    if (value === "true") refuse("has left the bucket, and cannot come back");
+    if (value === "true") reject("had tiered storage disabled, and it cannot be enabled again");
     config[DELETE_ON_DISABLE] = "true";
   }
   return { ...after, config };
 }
 
 /**
- * A topic's `storage.engine`: chosen when the topic is made and fixed for its life. The metadata keep it beside the
- * settings, so that a broker that is started with another default changes no topic. Pure.
+ * `storage.engine` is chosen at topic creation and cannot change. The metadata stores it separately from the other
+ * configs, so that restarting a broker with a different default does not affect existing topics.
  */
 
-const SETTING = "storage.engine";
+const STORAGE_ENGINE = "storage.engine";
 
-/** What the metadata keep of a topic's settings. */
+/** A topic's configs as stored in the metadata log. */
 export interface StoredSettings {
   readonly engine: StorageEngine;
-  /** Without the engine. */
+  /** Excludes `storage.engine`. */
   readonly config: TopicConfig;
 }
 
-/** Normalized settings, taken apart. */
+/** Separates the storage engine from the other normalized configs. */
 export function storedSettings(normalized: TopicConfig, { engine }: TopicConfigDefaults): StoredSettings {
-  const { [SETTING]: named = engine, ...config } = normalized;
+  const { [STORAGE_ENGINE]: named = engine, ...config } = normalized;
   return { engine: named as StorageEngine, config };
 }
 
 /** A topic's explicit configs, plus its engine if that is not this broker's default. */
-export function shownConfig({ engine, config }: StoredSettings, defaults: TopicConfigDefaults): TopicConfig {
-  return engine === defaults.engine ? config : { ...config, [SETTING]: engine };
+export function reportedConfig({ engine, config }: StoredSettings, defaults: TopicConfigDefaults): TopicConfig {
+  return engine === defaults.engine ? config : { ...config, [STORAGE_ENGINE]: engine };
 }
 
 /**
- * What a change makes of a topic's settings. One that replaces all and does not name the engine leaves it; one that would
- * change it fails with `invalid_config`.
+ * Preserves the storage engine across a config change, even one that replaces all configs without naming the engine.
+ * Throws `invalid_config` if the change specifies a different engine.
  */
-export function withKeptEngine(
+export function withUnchangedEngine(
   name: string,
   before: StoredSettings,
   after: StoredSettings,
   changes: Readonly<Record<string, unknown>>,
 ): StoredSettings {
   const { engine } = before;
-  if (after.engine === engine || !Object.hasOwn(changes, SETTING)) return { engine, config: after.config };
-  const detail = `Invalid value ${after.engine} for configuration ${SETTING}: ` +
-    `The topic ${name} is stored with ${engine}, which is fixed for its life`;
-  throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${SETTING}`, detail }] });
+  if (after.engine === engine || !Object.hasOwn(changes, STORAGE_ENGINE)) return { engine, config: after.config };
+  const detail = `Invalid value ${after.engine} for configuration ${STORAGE_ENGINE}: ` +
+    `The topic ${name} uses the ${engine} engine, which cannot be changed after creation`;
+  throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${STORAGE_ENGINE}`, detail }] });
 }

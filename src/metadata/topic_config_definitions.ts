@@ -1,53 +1,53 @@
 /**
- * Every topic setting of Kafka 4.3, and two of our own: its type, its default, where Kafka's tools say that the default
- * comes from, and what it does here. All faces take, keep and describe what stands here, and nothing else.
+ * Definitions of every topic config of Kafka 4.3 and two Sentinel-specific ones: the type, the default, the broker
+ * config that provides the default, and the documentation. All protocols accept, store and describe exactly these
+ * configs.
  *
- * A setting that has no effect is accepted when this broker already does more than it asks for, or when no client can
- * tell the difference. Its row says so with `isKept`.
- *
- * - `broker/topics/topic_settings.ts` is the table of every topic setting that Kafka has. MirrorMaker, Terraform and
- *   Kafka Streams copy settings from topic to topic, so that a setting without effect here is accepted, kept and
- *   described when the broker already does more than it asks for. A setting is refused only when it would be a false
- *   promise: a bucket that is not there, or `flush.messages` where nothing is synced before an acknowledgement.
- * - Broker configs are listed in `broker/topics/broker_config.ts`. Those that are defaults of topic configs can be
- *   altered at runtime (`broker/topics/dynamic_broker_configs.ts`); the others are read-only.
+ * - MirrorMaker, Terraform and Kafka Streams copy configs between topics. A config that has no effect in Sentinel is
+ *   therefore still accepted, stored and described, and its definition is marked `isIgnored`. A config is rejected only
+ *   if it would be a false promise: tiered storage without a bucket, or `flush.messages` with a durability that does
+ *   not fsync before acknowledging.
+ * - Broker configs are listed in `broker_config.ts`. Those that are defaults of topic configs can be altered at runtime
+ *   (`dynamic_broker_configs.ts`); the others are read-only.
  * - A config that is explicitly set to its default value is stored and reported as a topic override, as in Kafka.
  *   Values are stored in canonical form.
- * - An administrative request without time is not begun; one whose time is over is answered, and its work goes on.
- * - Without a secret, ACLs, SCRAM users and SASL are answered as what is disabled: clients that do not ask for
- *   ApiVersions first would lose their connection and try again for ever. What would be neither true nor useful to a
- *   tool is not advertised.
- * - `npm run test:interop -- kafka_differential` sends the same bytes to Kafka and to us, at every version that both
- *   serve, and reads the answers with the definitions in Kafka's jar, by a codec that is not ours. What differs is in
- *   `test/interop/kafka/differences.ts` with its reason; a row that no longer differs fails too.
+ * - An admin request whose timeout has already expired is not started. One that times out while running returns an
+ *   error, and its work continues.
+ * - Without a secret, the ACL, SCRAM and SASL APIs respond that the feature is disabled. Otherwise, clients that do not
+ *   send ApiVersions first would be disconnected and retry forever. An API is not advertised if its response would be
+ *   neither accurate nor useful to a tool.
+ * - `npm run test:interop -- kafka_differential` sends identical requests to Kafka and Sentinel, at every version that
+ *   both support, and decodes the responses with an independent codec and the definitions in Kafka's jar. Known
+ *   differences and their reasons are listed in `test/interop/kafka/differences.ts`. The test also fails if a listed
+ *   difference no longer occurs.
  */
 import { LIMITS } from "../base/limits.ts";
 
-/** How a value is written and what it may be. */
+/** The syntax and valid range of a config value. */
 export type SettingType =
   | { readonly kind: "integer"; readonly min: number; readonly max: number }
   | { readonly kind: "ratio" }
   | { readonly kind: "boolean" }
-  /** Zero or more of the values, with commas. */
+  /** A comma-separated list of zero or more of `values`. */
   | { readonly kind: "list"; readonly values: readonly string[] }
-  /** `PARTITION:BROKER` with commas, `*` for all, or nothing. */
+  /** A comma-separated list of `PARTITION:BROKER`, `*` for all replicas, or empty. */
   | { readonly kind: "replicas" }
   | { readonly kind: "choice"; readonly values: readonly string[] };
 
 export interface ConfigDefinition {
   readonly type: SettingType;
   readonly default: string;
-  /** The broker's setting that gives the default, by Kafka's name. */
+  /** The Kafka name of the broker config that provides the default. */
   readonly brokerName?: string;
   readonly documentation: string;
-  /** Accepted, kept and described, and without effect. */
-  readonly isKept?: true;
+  /** The config is accepted, stored and described for compatibility, but has no effect. */
+  readonly isIgnored?: true;
 }
 
 export const INT32_MIN = -2_147_483_648;
 export const INT32_MAX = 2_147_483_647;
 export const INT64_MIN = -9_223_372_036_854_775_808n;
-/** Kafka's Long.MAX_VALUE stands for "without bound"; as a number it is the nearest double, which is fine for a bound. */
+/** Kafka uses Long.MAX_VALUE for "unlimited". Converting it to a number rounds it, which is harmless for a limit. */
 export const INT64_MAX = 9_223_372_036_854_775_807n;
 
 const int = (min: number, max = INT32_MAX): SettingType => ({ kind: "integer", min, max });
@@ -63,223 +63,240 @@ export const TOPIC_SETTINGS = {
     default: "delete",
     brokerName: "log.cleanup.policy",
     documentation:
-      "What happens to old segments: delete removes them when retention no longer keeps them, compact keeps the newest record of each key",
+      "Cleanup policy for old segments: delete removes them when they exceed the retention limits, and compact " +
+      "retains the latest record of each key",
   },
   "compression.gzip.level": {
     type: int(-1, 9),
     default: "-1",
     brokerName: "compression.gzip.level",
-    documentation: "Level of gzip where the broker compresses: -1 is zlib's own default",
+    documentation: "gzip level for batches that the broker compresses. -1 selects zlib's default",
   },
   "compression.lz4.level": {
     type: int(1, 17),
     default: "9",
     brokerName: "compression.lz4.level",
-    documentation: "Level of LZ4 where the broker compresses: the broker has one level, whatever this says",
-    isKept: true,
+    documentation: "LZ4 compression level. No effect: the broker's LZ4 encoder has only one level",
+    isIgnored: true,
   },
   "compression.type": {
     type: choice("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
     default: "producer",
     brokerName: "compression.type",
-    documentation: "The codec of stored batches: producer keeps each batch as it came",
+    documentation: "Compression codec of stored batches. producer retains the codec that the producer used",
   },
   "compression.zstd.level": {
     type: int(-131_072, 22),
     default: "3",
     brokerName: "compression.zstd.level",
-    documentation: "Level of zstd where the broker compresses",
+    documentation: "zstd level for batches that the broker compresses",
   },
   "delete.retention.ms": {
     type: long(0),
     default: "86400000",
     brokerName: "log.cleaner.delete.retention.ms",
-    documentation: "How long tombstones of a compacted topic are kept after their first compaction",
+    documentation: "Retention time of tombstones in a compacted topic, counted from their first compaction",
   },
   "durability": {
     type: choice("fsync", "interval", "os"),
     default: "",
     brokerName: "durability",
     documentation:
-      "What an acknowledgement stands on: fsync survives power loss, interval is synced within the flush interval, os survives the process",
+      "When records are synced to disk: fsync before the acknowledgement (survives power loss), interval within " +
+      "the flush interval, os when the operating system decides (survives a process crash). Replicated topics " +
+      "require fsync",
   },
   "file.delete.delay.ms": {
     type: long(0),
     default: "60000",
     brokerName: "log.segment.delete.delay.ms",
-    documentation: "How long the file of a removed segment stays on the disk: it goes at once, whatever this says",
-    isKept: true,
+    documentation: "Delay before a removed segment's file is deleted. No effect: it is deleted immediately",
+    isIgnored: true,
   },
   "flush.messages": {
     type: long(1),
     default: UNBOUNDED,
     brokerName: "log.flush.interval.messages",
-    documentation: "Records after which the log is synced: with durability fsync it is before each acknowledgement",
-    isKept: true,
+    documentation:
+      "Number of records between fsyncs. No effect: with durability=fsync, every record is synced before it is " +
+      "acknowledged",
+    isIgnored: true,
   },
   "flush.ms": {
     type: long(0),
     default: UNBOUNDED,
-    documentation: "Time after which the log is synced: with durability fsync it is before each acknowledgement",
-    isKept: true,
+    documentation:
+      "Time between fsyncs. No effect: with durability=fsync, every record is synced before it is acknowledged",
+    isIgnored: true,
   },
   "follower.replication.throttled.replicas": {
     type: REPLICAS,
     default: "",
-    documentation: "Replicas whose copying is slowed down: a single replica copies nothing",
-    isKept: true,
+    documentation: "Replicas to throttle on the follower side. No effect: replication is not throttled",
+    isIgnored: true,
   },
   "index.interval.bytes": {
     type: int(0),
     default: "4096",
     brokerName: "log.index.interval.bytes",
-    documentation: "Bytes of log between two index entries",
+    documentation: "Bytes of log between offset index entries",
   },
   "leader.replication.throttled.replicas": {
     type: REPLICAS,
     default: "",
-    documentation: "Replicas that are served slowly: a single replica serves no other",
-    isKept: true,
+    documentation: "Replicas to throttle on the leader side. No effect: replication is not throttled",
+    isIgnored: true,
   },
   "local.retention.bytes": {
     type: long(-2),
     default: "-2",
     brokerName: "log.local.retention.bytes",
-    documentation: "Bytes of a partition that stay on the disk though they are in the bucket; -2 as retention.bytes",
+    documentation:
+      "With tiered storage, the bytes per partition to retain on local disk after upload. -2 uses retention.bytes",
   },
   "local.retention.ms": {
     type: long(-2),
     default: "-2",
     brokerName: "log.local.retention.ms",
-    documentation: "How long records stay on the disk though they are in the bucket; -2 as retention.ms",
+    documentation: "With tiered storage, the retention time of uploaded records on local disk. -2 uses retention.ms",
   },
   "max.compaction.lag.ms": {
     type: long(1),
     default: UNBOUNDED,
     brokerName: "log.cleaner.max.compaction.lag.ms",
-    documentation: "How long a record of a compacted topic may stay uncompacted",
+    documentation: "Maximum time that a record in a compacted topic remains ineligible for compaction",
   },
   "max.message.bytes": {
     type: int(0),
     default: String(LIMITS.batchBytesDefaultMax),
     brokerName: "message.max.bytes",
-    documentation: "The largest record batch that is accepted; values above 64 MiB count as 64 MiB",
+    documentation: "Maximum size of a record batch. Values above 64 MiB are treated as 64 MiB",
   },
   "message.timestamp.after.max.ms": {
     type: long(0),
     default: "3600000",
     brokerName: "log.message.timestamp.after.max.ms",
-    documentation: "How far ahead of the broker's clock a record's timestamp may be",
+    documentation: "Maximum time by which a record timestamp may be ahead of the broker's clock",
   },
   "message.timestamp.before.max.ms": {
     type: long(0),
     default: UNBOUNDED,
     brokerName: "log.message.timestamp.before.max.ms",
-    documentation: "How far behind the broker's clock a record's timestamp may be",
+    documentation: "Maximum time by which a record timestamp may be behind the broker's clock",
   },
   "message.timestamp.type": {
     type: choice("CreateTime", "LogAppendTime"),
     default: "CreateTime",
     brokerName: "log.message.timestamp.type",
-    documentation: "Whose clock a record's timestamp comes from: the producer's or the broker's",
+    documentation: "Source of record timestamps: the producer (CreateTime) or the broker (LogAppendTime)",
   },
   "min.cleanable.dirty.ratio": {
     type: { kind: "ratio" },
     default: "0.5",
     brokerName: "log.cleaner.min.cleanable.ratio",
-    documentation: "Uncompacted part of a compacted topic that is worth compacting",
+    documentation: "Minimum uncompacted fraction of a partition's log for it to be compacted",
   },
   "min.compaction.lag.ms": {
     type: long(0),
     default: "0",
     brokerName: "log.cleaner.min.compaction.lag.ms",
-    documentation: "How long a record of a compacted topic stays uncompacted at least",
+    documentation: "Minimum time that a record in a compacted topic remains uncompacted",
   },
   "min.insync.replicas": {
     type: int(1),
     default: "1",
     brokerName: "min.insync.replicas",
     documentation:
-      "Replicas that must have a record before it is acknowledged with acks=all; more than the topic has count as all of them",
-    isKept: true,
+      "Minimum number of replicas for a write with acks=all. No effect: such a write is acknowledged when a " +
+      "quorum (majority) of the replicas has it, whether this value is lower or higher",
+    isIgnored: true,
   },
   "preallocate": {
     type: BOOLEAN,
     default: "false",
     brokerName: "log.preallocate",
-    documentation: "Whether a segment's file gets its full size when it is made: it grows, whatever this says",
-    isKept: true,
+    documentation: "Whether to preallocate segment files. No effect: segment files grow as they are written",
+    isIgnored: true,
   },
   "remote.log.copy.disable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Stops copying segments to the bucket: they are copied, whatever this says",
-    isKept: true,
+    documentation:
+      "Whether to stop uploading segments to the object store. No effect: with tiered storage, segments are " +
+      "always uploaded",
+    isIgnored: true,
   },
   "remote.log.delete.on.disable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Lets remote.storage.enable become false, for good: what only the bucket has is lost",
+    documentation:
+      "Allows remote.storage.enable to be set to false, permanently. Records that exist only in the object store " +
+      "are lost",
   },
   "remote.storage.enable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Keeps the log's past in the bucket; a broker with --bucket sets it, one without refuses it",
+    documentation:
+      "Enables tiered storage. A broker with --bucket sets it on eligible topics, and a broker without --bucket " +
+      "rejects true",
   },
   "retention.bytes": {
     type: long(Number(INT64_MIN)),
     default: "-1",
     brokerName: "log.retention.bytes",
-    documentation: "Bytes of a partition that are kept; a negative value means no limit",
+    documentation: "Maximum size of a partition before old segments are deleted. A negative value means no limit",
   },
   "retention.ms": {
     type: long(-1),
     default: "604800000",
-    documentation: "How long records are kept; -1 for ever",
+    documentation: "Retention time of records. -1 means no limit",
   },
   "segment.bytes": {
     type: int(LIMITS.segmentBytesMin, LIMITS.segmentBytesMax),
     default: "1073741824",
     brokerName: "log.segment.bytes",
-    documentation: "Size at which a segment is sealed",
+    documentation: "Size at which a segment is rolled",
   },
   "segment.index.bytes": {
     type: int(4),
     default: "10485760",
     brokerName: "log.index.size.max.bytes",
-    documentation: "Size at which an index is full and its segment is sealed: 10485760, whatever this says",
-    isKept: true,
+    documentation: "Index size at which a segment is rolled. No effect: the limit is always 10485760",
+    isIgnored: true,
   },
   "segment.jitter.ms": {
     type: long(0),
     default: "0",
-    documentation: "Random time by which segments are sealed earlier: none, whatever this says",
-    isKept: true,
+    documentation: "Maximum random jitter subtracted from segment.ms. No effect: segments roll without jitter",
+    isIgnored: true,
   },
   "segment.ms": {
     type: long(1),
     default: "604800000",
-    documentation: "Span of time after which a segment is sealed",
+    documentation: "Time after which a segment is rolled",
   },
   "storage.engine": {
     type: choice("log", "lsm"),
     default: "",
     brokerName: "storage.engine",
     documentation:
-      "How partitions are stored, fixed for a topic's life: log in segments of their own, lsm in the node's LSM tree",
+      "Storage engine: log (segment files per partition) or lsm (the node's shared LSM store). Cannot be changed " +
+      "after the topic is created",
   },
   "unclean.leader.election.enable": {
     type: BOOLEAN,
     default: "false",
     brokerName: "unclean.leader.election.enable",
-    documentation: "Whether a replica that lacks acknowledged records may lead: none does, whatever this says",
-    isKept: true,
+    documentation:
+      "Whether an out-of-sync replica can become leader. No effect: Raft elects only a replica that has every " +
+      "committed record",
+    isIgnored: true,
   },
 } as const satisfies Readonly<Record<string, ConfigDefinition>>;
 
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS;
 
-/** What a setting is, or undefined. */
-export function topicSettingRow(name: string): ConfigDefinition | undefined {
+/** Returns the definition of a topic config, or undefined if the name is unknown. */
+export function topicConfigDefinition(name: string): ConfigDefinition | undefined {
   return Object.hasOwn(TOPIC_SETTINGS, name) ? TOPIC_SETTINGS[name as TopicSettingName] : undefined;
 }

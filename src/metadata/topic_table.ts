@@ -1,6 +1,6 @@
 /**
- * The topics that the metadata log tells of: a pure machine, fed with one record after another. The same records give
- * the same table, on every node and at every start.
+ * The topics according to the metadata log. This is a deterministic state machine: the same records produce the same
+ * table on every node and after every restart.
  */
 import type { MetadataRecord } from "./metadata_log.ts";
 import type { StorageEngine } from "../cluster/partition_store.ts";
@@ -9,25 +9,30 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { REPLICAS_DEFAULT } from "./replication_factor.ts";
 import type { StoredSettings, TopicConfig } from "./topic_config.ts";
-import { collisionName, topicNameFault } from "./topic_name.ts";
+import { collisionName, validateTopicName } from "./topic_name.ts";
 
 /** One incarnation of a topic. */
 export interface TopicEntry extends StoredSettings {
   readonly name: string;
   readonly topicId: string;
   readonly partitions: number;
-  /** The nodes of each partition's replicas, the preferred leader first; null: all are on the only node there is. */
+  /** The replica nodes of each partition, preferred leader first. Null on a standalone broker. */
   readonly assignment: readonly (readonly NodeId[])[] | null;
-  /** The partitions that were assigned anew since they were made: where each was before, or null when its move is over. */
+  /**
+   * The partitions that have been reassigned since creation. The value is the previous replica set while the
+   * reassignment is in progress, and null once it is complete.
+   */
   readonly moves: ReadonlyMap<PartitionId, readonly NodeId[] | null>;
-  /** It has fewer replicas than this for lack of nodes, and gets them when there are enough. */
+  /**
+   * The target replication factor of a topic that was created with too few nodes. Replicas are added when nodes join.
+   */
   readonly growsTo?: number;
-  /** Of a topic that was restored: where the logs of its partitions began in this cluster. */
+  /** For a restored topic, the offset at which each partition's log started in this cluster. */
   readonly firstOffsets?: readonly Offset[];
 }
 
-/** A partition that is assigned anew, or has come to where it belongs. */
-export interface PartitionMove {
+/** The start or completion of a partition reassignment. */
+export interface PartitionReassignment {
   readonly partition: PartitionId;
   readonly nodes: readonly NodeId[];
   /** See `TopicEntry.moves`. */
@@ -36,10 +41,19 @@ export interface PartitionMove {
 
 export function topicRecord(entry: TopicEntry): MetadataRecord {
   const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo, firstOffsets } = entry;
-  // Records from before there was a choice have no engine.
-  const chosen = { ...(engine === "log" ? {} : { engine }), ...(assignment === null ? {} : { assignment }) };
+  // The default engine is omitted, as in records written before the engine was configurable.
+  const optionalFields = { ...(engine === "log" ? {} : { engine }), ...(assignment === null ? {} : { assignment }) };
   const moved = { ...(moves.size === 0 ? {} : { moves: [...moves] }), ...(growsTo === undefined ? {} : { growsTo }) };
-  return { type: "topic", name, id, partitions, ...chosen, ...moved, ...(firstOffsets && { firstOffsets }), config };
+  return {
+    type: "topic",
+    name,
+    id,
+    partitions,
+    ...optionalFields,
+    ...moved,
+    ...(firstOffsets && { firstOffsets }),
+    config,
+  };
 }
 
 export function changeRecord(entry: TopicEntry): MetadataRecord {
@@ -47,7 +61,7 @@ export function changeRecord(entry: TopicEntry): MetadataRecord {
   return { type: "change", id, partitions, config, ...(assignment === null ? {} : { assignment }) };
 }
 
-export function assignRecord({ topicId: id }: TopicEntry, moves: readonly PartitionMove[]): MetadataRecord {
+export function assignRecord({ topicId: id }: TopicEntry, moves: readonly PartitionReassignment[]): MetadataRecord {
   return { type: "assign", id, partitions: moves.map(({ partition, nodes, before }) => [partition, nodes, before]) };
 }
 
@@ -58,23 +72,25 @@ export function deleteRecord(entry: TopicEntry): MetadataRecord {
 export class TopicTable {
   readonly #byName = new Map<string, TopicEntry>();
   readonly #nameById = new Map<string, string>();
-  /** By the name without `.` and `_` differences, which Kafka holds for the same. */
-  readonly #twins = new Map<string, string>();
-  readonly #founder: NodeId | null;
+  /** Topic names by `collisionName`. */
+  readonly #byCollisionName = new Map<string, string>();
+  readonly #bootstrapNode: NodeId | null;
   #partitions = 0;
-  /** Names whose topics have changed since somebody asked. */
+  /** Names of the topics that changed since the last `drainChanged` call. */
   #changed = new Set<string>();
 
-  /** `founder`: in a cluster, the node that has the topics from the time when it stood alone. */
-  constructor(founder: NodeId | null = null) {
-    this.#founder = founder;
+  /**
+   * In a cluster, `bootstrapNode` is the node that hosts the topics that were created while it was a standalone broker.
+   */
+  constructor(bootstrapNode: NodeId | null = null) {
+    this.#bootstrapNode = bootstrapNode;
   }
 
   get size(): number {
     return this.#byName.size;
   }
 
-  /** Partitions of all topics. */
+  /** The total number of partitions in all topics. */
   get partitionCount(): number {
     return this.#partitions;
   }
@@ -83,13 +99,13 @@ export class TopicTable {
     return this.#byName.get(name);
   }
 
-  /** The name of the topic that has this id now. */
+  /** Returns the name of the topic with this id, if it exists. */
   nameOf(topicId: string): string | undefined {
     return this.#nameById.get(topicId);
   }
 
-  /** The names whose topics were made, changed or deleted since the last call. */
-  takeChanged(): ReadonlySet<string> {
+  /** Returns and clears the names of the topics that were created, changed or deleted since the previous call. */
+  drainChanged(): ReadonlySet<string> {
     const changed = this.#changed;
     this.#changed = new Set();
     return changed;
@@ -109,12 +125,15 @@ export class TopicTable {
     return this.#byName.values();
   }
 
-  /** The topic that has this name, or one that collides with it. */
-  twinOf(name: string): string | undefined {
-    return this.#twins.get(collisionName(name));
+  /** Returns the existing topic whose name equals or collides with `name`. */
+  findColliding(name: string): string | undefined {
+    return this.#byCollisionName.get(collisionName(name));
   }
 
-  /** A topic in the tree has no directories; what has its name there was another incarnation's. An empty id is any. */
+  /**
+   * Whether a partition directory belongs to a current topic. LSM topics have no directories, so a directory with such
+   * a topic's name belongs to an earlier incarnation. An empty `topicId` matches any id.
+   */
   hasDirectory(topic: string, partition: PartitionId, topicId: string): boolean {
     const entry = this.#byName.get(topic);
     return entry !== undefined && entry.engine === "log" && (topicId === "" || entry.topicId === topicId) &&
@@ -131,49 +150,49 @@ export class TopicTable {
         this.markAllChanged();
         this.#byName.clear();
         this.#nameById.clear();
-        this.#twins.clear();
+        this.#byCollisionName.clear();
         this.#partitions = 0;
         return;
       case "topic":
         return this.#put({
           name: topicName(record),
-          topicId: text(record, "id"),
-          partitions: count(record, "partitions"),
+          topicId: readString(record, "id"),
+          partitions: readCount(record, "partitions"),
           engine: engine(record),
           config: config(record),
           assignment: assignment(record),
           moves: moves(record),
-          ...(record["growsTo"] === undefined ? {} : { growsTo: count(record, "growsTo") }),
-          ...restored(record),
+          ...(record["growsTo"] === undefined ? {} : { growsTo: readCount(record, "growsTo") }),
+          ...readFirstOffsets(record),
         });
       case "change": {
-        const entry = this.#entryOf(text(record, "id"));
-        const partitions = count(record, "partitions");
+        const entry = this.#entryOf(readString(record, "id"));
+        const partitions = readCount(record, "partitions");
         return this.#put({ ...entry, partitions, config: config(record), assignment: assignment(record) });
       }
       case "assign":
-        return this.#put(assigned(this.#entryOf(text(record, "id")), record));
+        return this.#put(applyAssignRecord(this.#entryOf(readString(record, "id")), record));
       case "delete": {
-        const entry = this.#entryOf(text(record, "id"));
+        const entry = this.#entryOf(readString(record, "id"));
         this.#byName.delete(entry.name);
         this.#nameById.delete(entry.topicId);
-        this.#twins.delete(collisionName(entry.name));
+        this.#byCollisionName.delete(collisionName(entry.name));
         this.#partitions -= entry.partitions;
         this.#changed.add(entry.name);
         return;
       }
       default:
-        // A record of a later version: going on without it would lose what it says.
+        // The record was written by a newer version. Skipping it would lose the change.
         throw new SentinelError(
           "storage_error",
-          `The metadata log has a record of type ${record.type}, which this program does not know`,
+          `The metadata log has a record of unknown type ${record.type}. It may have been written by a newer version`,
         );
     }
   }
 
   /** Throws if `apply` would, without changing anything: applies the record to a copy of the entries that it names. */
   validate(record: MetadataRecord): void {
-    const copy = new TopicTable(this.#founder);
+    const copy = new TopicTable(this.#bootstrapNode);
     for (const name of [record["name"], this.#nameById.get(String(record["id"]))]) {
       const entry = typeof name === "string" ? this.#byName.get(name) : undefined;
       if (entry !== undefined) copy.#put(entry);
@@ -181,26 +200,29 @@ export class TopicTable {
     copy.apply(record);
   }
 
-  /** Everything that is, as records. */
+  /** Returns one record per topic. */
   snapshot(): MetadataRecord[] {
     return this.names().map((name) => topicRecord(this.#byName.get(name)!));
   }
 
   #put(entry: TopicEntry): void {
-    if (entry.assignment === null && this.#founder !== null) {
-      const assignment = new Array<readonly NodeId[]>(entry.partitions).fill([this.#founder]);
+    if (entry.assignment === null && this.#bootstrapNode !== null) {
+      const assignment = new Array<readonly NodeId[]>(entry.partitions).fill([this.#bootstrapNode]);
       return this.#put({ ...entry, assignment, growsTo: REPLICAS_DEFAULT });
     }
     const previous = this.#byName.get(entry.name);
-    const isNext = previous === undefined ||
+    const isValidSuccessor = previous === undefined ||
       (previous.topicId === entry.topicId && previous.partitions <= entry.partitions);
-    if (!isNext || (this.#nameById.get(entry.topicId) ?? entry.name) !== entry.name) {
-      // The log is a file and may be damaged, so a start reports a bad record as an error, not as a bug.
-      throw new SentinelError("storage_error", `The metadata log makes topic ${entry.name} twice, or shrinks it`);
+    if (!isValidSuccessor || (this.#nameById.get(entry.topicId) ?? entry.name) !== entry.name) {
+      // The log on disk can be corrupt, so report an invalid record as a storage error instead of failing an assertion.
+      throw new SentinelError(
+        "storage_error",
+        `The metadata log creates topic ${entry.name} twice or reduces its partition count`,
+      );
     }
     this.#partitions += entry.partitions - (previous?.partitions ?? 0);
     this.#byName.set(entry.name, entry);
-    this.#twins.set(collisionName(entry.name), entry.name);
+    this.#byCollisionName.set(collisionName(entry.name), entry.name);
     this.#nameById.set(entry.topicId, entry.name);
     this.#changed.add(entry.name);
   }
@@ -208,27 +230,27 @@ export class TopicTable {
   #entryOf(topicId: string): TopicEntry {
     const entry = this.#byName.get(this.#nameById.get(topicId) ?? "");
     if (entry === undefined) {
-      throw new SentinelError("storage_error", `The metadata log changes topic id ${topicId}, which it never made`);
+      throw new SentinelError("storage_error", `The metadata log changes topic id ${topicId}, which was never created`);
     }
     return entry;
   }
 }
 
-function text(record: MetadataRecord, name: string): string {
+function readString(record: MetadataRecord, name: string): string {
   const value = record[name];
   if (typeof value === "string") return value;
   throw new SentinelError("storage_error", `A ${record.type} record of the metadata log has no ${name}`);
 }
 
-/** The name becomes a directory's: one that no caller could have given leads out of the data directory. */
+/** The name is used as a directory name, so an invalid one could point outside the data directory. */
 function topicName(record: MetadataRecord): string {
-  const name = text(record, "name");
-  const fault = topicNameFault(name);
-  if (fault === null) return name;
-  throw new SentinelError("storage_error", `A ${record.type} record of the metadata log is not valid: ${fault}`);
+  const name = readString(record, "name");
+  const error = validateTopicName(name);
+  if (error === null) return name;
+  throw new SentinelError("storage_error", `A ${record.type} record of the metadata log is not valid: ${error}`);
 }
 
-function count(record: MetadataRecord, name: string): number {
+function readCount(record: MetadataRecord, name: string): number {
   const value = record[name];
   if (typeof value === "number" && Number.isInteger(value) && value > 0 && value <= LIMITS.topicPartitionsMax) {
     return value;
@@ -257,7 +279,7 @@ function assignment(record: MetadataRecord): readonly (readonly NodeId[])[] | nu
   throw new SentinelError("storage_error", `A ${record.type} record of the metadata log has no valid assignment`);
 }
 
-function restored({ type, firstOffsets }: MetadataRecord): Pick<TopicEntry, "firstOffsets"> {
+function readFirstOffsets({ type, firstOffsets }: MetadataRecord): Pick<TopicEntry, "firstOffsets"> {
   if (firstOffsets === undefined) return {};
   const isOffset = (value: number): boolean => Number.isSafeInteger(value) && value >= 0;
   if (Array.isArray(firstOffsets) && firstOffsets.every(isOffset)) return { firstOffsets };
@@ -276,15 +298,18 @@ function moves(record: MetadataRecord): TopicEntry["moves"] {
   throw new SentinelError("storage_error", `A ${record.type} record of the metadata log has no valid moves`);
 }
 
-/** The topic with some partitions assigned anew. */
-function assigned(entry: TopicEntry, record: MetadataRecord): TopicEntry {
+/** Returns the entry after applying an `assign` record. */
+function applyAssignRecord(entry: TopicEntry, record: MetadataRecord): TopicEntry {
   const value = record["partitions"];
   const nodesOf = [...entry.assignment ?? []];
   const moved = new Map(entry.moves);
   for (const move of Array.isArray(value) ? value : [null]) {
     const [partition, nodes, before] = Array.isArray(move) ? move : [];
     if (nodesOf[partition] === undefined || !isNodes(nodes) || (before !== null && !isNodes(before))) {
-      throw new SentinelError("storage_error", `An assign record of the metadata log does not fit topic ${entry.name}`);
+      throw new SentinelError(
+        "storage_error",
+        `An assign record of the metadata log is not valid for topic ${entry.name}`,
+      );
     }
     nodesOf[partition] = nodes;
     moved.set(partition, before);
@@ -293,5 +318,5 @@ function assigned(entry: TopicEntry, record: MetadataRecord): TopicEntry {
   return { ...(nodesOf.every(({ length }) => length >= growsTo) ? grown : entry), assignment: nodesOf, moves: moved };
 }
 
-/** A partition and its nodes, the preferred leader first. */
-export type WantedMove = readonly [PartitionId, readonly NodeId[] | null];
+/** A partition and its target replicas, preferred leader first. */
+export type ReassignmentRequest = readonly [PartitionId, readonly NodeId[] | null];

@@ -75,7 +75,10 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
     histograms("sentinel_produce_duration_seconds", "Produce latency, from request to acknowledgement", [
       [{}, produceLatency],
     ]) +
-    histograms("sentinel_fetch_duration_seconds", "Fetch latency, from request to response", [[{}, fetchLatency]]) +
+    histograms("sentinel_fetch_duration_seconds", "Time spent reading for a fetch, excluding long-poll wait time", [[
+      {},
+      fetchLatency,
+    ]]) +
     httpFamilies(extra) + clusterFamilies(broker.describeCluster()) +
     (extra.node === undefined ? "" : nodeFamilies(extra.node, produceStages)) +
     gauge("sentinel_idempotency_keys", "Idempotency keys currently retained", counters.idempotencyKeys) +
@@ -158,11 +161,11 @@ function scrubFamilies(counters: BrokerCounters): string {
     counters.scrubReadBytes,
   ) +
     counter("sentinel_scrub_passes_total", "Completed scrubber passes over all cold data", counters.scrubPasses) +
-    counter("sentinel_scrub_corruptions_total", "Corrupt ranges found by the scrubber", counters.scrubDamage) +
+    counter("sentinel_scrub_corruptions_total", "Corrupt ranges found by the scrubber", counters.scrubCorruptions) +
     gauge(
       "sentinel_scrub_corrupt_ranges",
       "Ranges that are currently known to be corrupt",
-      counters.scrubDamagedPlaces,
+      counters.scrubCorruptRanges,
     ) +
     gauge(
       "sentinel_scrub_remaining_bytes",

@@ -1,6 +1,6 @@
 import type { BrokerCounters } from "./types.ts";
 
-/** The counters of a broker that has done nothing yet. */
+/** Returns a new set of counters, all zero. */
 export function emptyCounters(): BrokerCounters {
   return {
     recordsProduced: 0,
@@ -22,8 +22,8 @@ export function emptyCounters(): BrokerCounters {
     bucketSavedMs: 0,
     scrubReadBytes: 0,
     scrubPasses: 0,
-    scrubDamage: 0,
-    scrubDamagedPlaces: 0,
+    scrubCorruptions: 0,
+    scrubCorruptRanges: 0,
     scrubRemainingBytes: 0,
     scrubLagMs: 0,
     keyLookups: 0,
@@ -35,13 +35,16 @@ export function emptyCounters(): BrokerCounters {
   };
 }
 
-/** Upper bounds of the buckets in milliseconds, roughly ×2.5 each: from a cached answer to a stalled disk. */
+/**
+ * Upper bucket bounds in milliseconds. Each is about 2.5 times the previous one, covering a cache hit to a stalled
+ * disk.
+ */
 const BOUNDS_MS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000] as const;
 
-/** Counts durations by size; what a Prometheus histogram is made of. */
+/** A latency histogram that can be rendered as a Prometheus histogram. */
 export class LatencyHistogram {
   readonly boundsMs: readonly number[] = BOUNDS_MS;
-  /** One more than bounds: the last counts what is above them all. Not cumulative. */
+  /** Non-cumulative counts. There is one more count than bounds, for samples above the highest bound. */
   readonly counts: number[] = new Array(BOUNDS_MS.length + 1).fill(0);
   sumMs = 0;
   count = 0;
@@ -55,10 +58,10 @@ export class LatencyHistogram {
   }
 }
 
-/** The steps of an append that the disk does not see. */
+/** Latencies of the produce stages that the disk wrapper does not measure. */
 export class ProduceStageLatencies {
-  /** Until there was room in its partition's queue. */
+  /** The wait for capacity in the partition's append queue. */
   readonly queue = new LatencyHistogram();
-  /** From then until a majority had it on the disk, where there are several replicas. */
+  /** The time from the append until a quorum has it on disk. Recorded only for replicated partitions. */
   readonly replicate = new LatencyHistogram();
 }

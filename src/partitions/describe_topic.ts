@@ -12,26 +12,27 @@ import type {
 } from "./types.ts";
 
 /**
- * A topic as clients see it. A node that stands alone (`view` null) leads all its partitions, also while they are offline.
- * In a cluster a leader that is down is none, and the replicas that are up count as in sync.
+ * Describes a topic for clients. A standalone broker (`view` is null) is the leader of all its partitions, even offline
+ * ones. In a cluster, a leader that is down is reported as no leader, and replicas that are up are reported as in sync.
  */
 export function describeTopic(topic: Topic, nodeId: NodeId, view: ClusterView | null): TopicDescription {
   const { config, entry: { name, topicId, assignment, moves } } = topic;
   const partitions = topic.replicas.map((replica): PartitionDescription => {
     const { partition } = replica;
-    // While a partition moves, those that had it before are sure to have all of it.
-    const whole = moves.get(partition) ?? null;
-    const replicas = [...new Set([...assignment?.[partition] ?? [nodeId], ...whole ?? []])];
-    const own = { node: replica.leader ?? nodeId, epoch: replica.epoch };
+    // During a reassignment, only the original replicas are certain to have the complete log.
+    const originalReplicas = moves.get(partition) ?? null;
+    const replicas = [...new Set([...assignment?.[partition] ?? [nodeId], ...originalReplicas ?? []])];
+    const localLeader = { node: replica.leader ?? nodeId, epoch: replica.epoch };
     const isKnown = view === null || (replica.leader !== null && view.isUp(replica.leader));
-    const leader = isKnown ? own : view.leaderOf(topicId, partition);
+    const leader = isKnown ? localLeader : view.leaderOf(topicId, partition);
     return {
       partition,
       leader: leader?.node ?? null,
       epoch: leader?.epoch ?? replica.epoch,
       replicas,
       isr: replicas.filter((node) =>
-        (view?.isUp(node) ?? true) && (whole === null || whole.includes(node) || node === leader?.node)
+        (view?.isUp(node) ?? true) &&
+        (originalReplicas === null || originalReplicas.includes(node) || node === leader?.node)
       ),
       ...offlineOf(replica),
     };
@@ -39,7 +40,7 @@ export function describeTopic(topic: Topic, nodeId: NodeId, view: ClusterView | 
   return { name, topicId, config, partitions };
 }
 
-/** What this node's replicas of a topic know. */
+/** Returns the state of this node's replicas of a topic. */
 export function describeReplicas(topic: Topic): PartitionState[] {
   return topic.replicas.map((replica) => ({
     partition: replica.partition,
@@ -53,18 +54,25 @@ export function describeReplicas(topic: Topic): PartitionState[] {
   }));
 }
 
-/** What is wrong with the replicas of a topic that belong on `node`, which is this one. `down`: nodes it cannot reach. */
+/**
+ * Returns the problems of a topic's replicas that are assigned to `node`, the local node. `down` lists the unreachable
+ * nodes.
+ */
 export function describeProblems({ entry, replicas }: Topic, node: NodeId, down: readonly NodeId[]): ReplicaProblem[] {
   return replicas.flatMap((replica) => {
     const assigned = entry.assignment?.[replica.partition] ?? [node];
-    return assigned.includes(node) ? describeTrouble(replica, node, assigned.filter((id) => down.includes(id))) : [];
+    return assigned.includes(node)
+      ? describeReplicaProblem(replica, node, assigned.filter((id) => down.includes(id)))
+      : [];
   });
 }
 
-/** The same for one replica. `missing`: nodes that should have a replica of its partition and are down. */
-export function describeTrouble(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaProblem[] {
+/**
+ * Like `describeProblems`, for one replica. `missing` lists the nodes that are assigned to the partition and are down.
+ */
+export function describeReplicaProblem(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaProblem[] {
   const { topic, partition, failure, isSuspect = false, leader } = replica;
-  const problem = failure?.message ?? corruptionOf(replica).damaged ?? handicapOf(replica);
+  const problem = failure?.message ?? corruptionOf(replica).damaged ?? quorumProblemOf(replica);
   if (problem === null) return [];
   const isWaiting = (isSuspect || failure !== null) && leader === null && missing.length > 0;
   const nodes = `${missing.length === 1 ? "node" : "nodes"} ${missing.join(", ")}`;
@@ -72,9 +80,9 @@ export function describeTrouble(replica: Replica, node: NodeId, missing: readonl
   return [{ topic, partition, node, detail }];
 }
 
-function handicapOf({ handicap, isSuspect, sizeBytes }: Replica): string | null {
-  if (handicap === "disk_full") return "its disk is full";
-  if (handicap === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
+function quorumProblemOf({ quorumProblem, isSuspect, sizeBytes }: Replica): string | null {
+  if (quorumProblem === "disk_full") return "its disk is full";
+  if (quorumProblem === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
   return isSuspect === true ? "suspect: it may have lost acknowledged records, and its vote does not count" : null;
 }
 
@@ -89,12 +97,12 @@ function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followe
 function corruptionOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
   const [first, ...others] = scrubbing?.corruption ?? [];
   if (first === undefined) return {};
-  const more = others.length === 0 ? "" : `, and ${others.length} places more`;
+  const more = others.length === 0 ? "" : `, and ${others.length} more corrupt range(s)`;
   return { damaged: `${first.path} at position ${first.position}: ${first.detail}${more}` };
 }
 
-/** Asks the leaders of all partitions of these topics. */
-export async function wholeTopics(
+/** Adds partition states to the topics by querying the partition leaders. */
+export async function topicsWithStates(
   broker: PartitionStateSource,
   topics: readonly TopicDescription[],
 ): Promise<readonly TopicWithState[]> {
@@ -102,13 +110,13 @@ export async function wholeTopics(
   return topics.map((topic, at) => ({
     ...topic,
     partitions: topic.partitions.map(({ partition, leader, epoch, replicas, isr }) => {
-      const { followers, ...state } = states[at]?.[partition] ?? goneState(partition);
+      const { followers, ...state } = states[at]?.[partition] ?? deletedState(partition);
       return { leader, epoch, replicas, isr: inSync(isr, followers), ...state };
     }),
   }));
 }
 
-/** Every node knows which replicas are up. Only the leader knows which of them keep up. */
+/** Filters the replicas that are up, which every node knows, to those in sync, which only the leader knows. */
 export function inSync(up: readonly NodeId[], followers: PartitionState["followers"] = []): NodeId[] {
   return up.filter((node) => followers.every((follower) => follower.node !== node || follower.isInSync));
 }
@@ -117,10 +125,10 @@ export async function withPartitionStates(
   broker: PartitionStateSource,
   topic: TopicDescription,
 ): Promise<TopicWithState> {
-  return (await wholeTopics(broker, [topic]))[0]!;
+  return (await topicsWithStates(broker, [topic]))[0]!;
 }
 
-/** The topic was deleted after it was described. */
-function goneState(partition: number): PartitionState {
+/** The state of a partition whose topic was deleted after it was described. */
+function deletedState(partition: number): PartitionState {
   return { partition, start: 0, end: 0, highWatermark: 0, bytes: 0, offline: "The topic was deleted" };
 }

@@ -1,10 +1,10 @@
 /**
- * The reconciler: it makes this node's replicas equal to what the topic table says. It compares the table with the rows of
- * `node-state`, and a record only tells it at which topic to look. So the work is the same after a record, after a crash and
- * after a month away.
+ * Reconciles this node's replicas with the topic table. It compares the table with the rows of `node-state`; a metadata
+ * record only indicates which topic to examine. The same logic therefore handles a single change, a crash and a long
+ * outage.
  *
- * A partition with a row is opened at once. Replicas are made and removed only when the metadata are current: after a
- * crash a node of a cluster may know less than it has acted on.
+ * A partition that has a row is opened immediately. Replicas are created and removed only when the metadata is current,
+ * because after a crash a cluster node's metadata can be older than the changes that it has already acted on.
  */
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
@@ -14,9 +14,14 @@ import type { Replica } from "../cluster/replica.ts";
 import { isSoleVoter } from "../cluster/vote_store.ts";
 import type { Clock } from "../platform/clock.ts";
 import { inParallel, KeyedMutex } from "../base/async.ts";
-import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
+import { partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError, tryStorageWork } from "./replica_files.ts";
 import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
-import { shownConfig, type TopicConfigDefaults, type TopicSettings, topicSettings } from "../metadata/topic_config.ts";
+import {
+  reportedConfig,
+  type TopicConfigDefaults,
+  type TopicSettings,
+  topicSettings,
+} from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import type { OpenReport, Topic } from "./topic_registry.ts";
 
@@ -24,39 +29,43 @@ export interface ReplicaReconcilerOptions extends ReplicaFilesOptions {
   readonly clock: Clock;
   readonly configDefaults: TopicConfigDefaults;
   readonly brokerConfigs: DynamicBrokerConfigs;
-  /** Something was set aside after the start. */
+  /** Receives background errors, such as a directory being quarantined after startup. */
   readonly onError?: (error: SentinelError) => void;
 }
 
 /**
- * What is to be done about this node's replica of a partition. `rebuild`: it is lost, and others have the partition.
- * `leave`: it belongs elsewhere, and serves until its leader lets it go.
+ * The action to take for this node's replica of a partition. `rebuild`: the replica is lost, and other nodes have the
+ * data. `leave`: the partition was reassigned to other nodes, and the replica keeps serving until the leader releases
+ * it.
  */
-type Plan = "open" | "make" | "rebuild" | "leave" | "remove" | "none";
+type Plan = "open" | "create" | "rebuild" | "leave" | "remove" | "none";
 
 const SALVAGING = "The replica is offline while the LSM store is salvaged";
 
 export class ReplicaReconciler {
-  /** See `Topics.onChange`. */
+  /** See `TopicRegistry.onChange`. */
   readonly onChange = new Set<(name: string) => void>();
-  /** Asks a partition's leader whether it has let this node go; see `NodeService.hasReleased`. Set when nodes can be asked. */
-  askLeader: ((leader: NodeId, topicId: string, partition: PartitionId) => Promise<boolean>) | null = null;
+  /**
+   * Queries a partition's leader for whether it has released this node's replica (the `hasReleased` operation). Null
+   * until peer RPC is available.
+   */
+  checkReleased: ((leader: NodeId, topicId: string, partition: PartitionId) => Promise<boolean>) | null = null;
   readonly #options: ReplicaReconcilerOptions;
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
-  /** The ids of these, and of those whose files are still being removed. */
+  /** The ids of the current topics, and of deleted topics whose files are still being removed. */
   readonly #heldIds = new Set<string>();
   /** See `partitionsAddedMs`. */
   readonly #partitionsAddedMs = new Map<string, number>();
-  /** Work on the files of a topic's name, one piece after another. */
-  readonly #turns = new KeyedMutex();
-  /** Partitions that were made and opened before the record that announces them, by the topic's name. */
+  /** Serializes file operations per topic name. */
+  readonly #topicLocks = new KeyedMutex();
+  /** Replicas that were created and opened before their metadata record was committed, by topic name. */
   readonly #prepared = new Map<string, readonly Replica[]>();
-  /** Replicas whose files are damaged or missing, and whose leaders have spoken since. */
+  /** Replicas whose files are corrupt or missing, and that have since been contacted by a leader. */
   readonly #pendingRebuilds = new Set<string>();
   readonly #stop = Promise.withResolvers<void>();
-  /** Resolves when the metadata are current and what they do not know is cleared away, or at a stop. */
-  #swept: Promise<void> = Promise.resolve();
+  /** Resolves when the metadata is current and stray files have been cleaned up, or at shutdown. */
+  #cleanedUp: Promise<void> = Promise.resolve();
   #isOpen = false;
   #nextSalvageMs = -Infinity;
 
@@ -65,7 +74,7 @@ export class ReplicaReconciler {
     this.#files = new ReplicaFiles(options);
   }
 
-  /** By their names. */
+  /** Keyed by topic name. */
   get topics(): ReadonlyMap<string, Topic> {
     return this.#topics;
   }
@@ -75,26 +84,26 @@ export class ReplicaReconciler {
     return this.#partitionsAddedMs.get(name);
   }
 
-  /** Whether the files of all topics are as the table says. */
+  /** Whether no file operation is pending for any topic. */
   get isSettled(): boolean {
-    return this.#turns.isIdle;
+    return this.#topicLocks.isIdle;
   }
 
-  /** Resolves when the work on a topic's files that is due now has ended. */
+  /** Resolves when the currently queued file operations of a topic have finished. */
   whenSettled(name: string): Promise<void> {
-    return this.#turns.whenDone(name);
+    return this.#topicLocks.whenDone(name);
   }
 
-  /** Opens the replicas of the topics that the table has now. */
+  /** Opens the replicas of all topics in the table. */
   async open(): Promise<OpenReport> {
     const { table, member, metadata, state } = this.#options;
     const entries = [...table.entries()];
-    table.takeChanged();
+    table.drainChanged();
     for (const { topicId } of entries) this.#heldIds.add(topicId);
     const isCurrent = member === null || metadata.appliedOffset >= state.metadataOffset;
     await this.#files.adopt(entries, (entry) => this.#settingsOf(entry));
-    if (!isCurrent) this.#swept = this.#sweepLater();
-    const setAside = isCurrent ? await this.#sweep() : [];
+    if (!isCurrent) this.#cleanedUp = this.#cleanUpWhenCurrent();
+    const setAside = isCurrent ? await this.#cleanUp() : [];
     const report: OpenReport = { segments: 0, offsetMax: 0, truncatedBytes: 0, setAside, offline: [] };
     await inParallel(entries.length, async (at) => {
       const entry = entries[at]!;
@@ -104,46 +113,46 @@ export class ReplicaReconciler {
       this.#settleLater(entry.name);
     });
     this.#isOpen = true;
-    // More may have been committed meanwhile.
+    // More records may have been committed in the meantime.
     this.follow();
     return report;
   }
 
-  /** The table has changed. Topics are as it says at once, and their files follow. */
+  /** Called after the table has changed. Updates the topics synchronously and their files asynchronously. */
   follow(): void {
     if (!this.#isOpen) return;
     const { table } = this.#options;
-    for (const name of table.takeChanged()) {
+    for (const name of table.drainChanged()) {
       const entry = table.get(name);
       const topic = this.#topics.get(name);
-      if (topic !== undefined && topic.entry.topicId !== entry?.topicId) this.#end(topic);
-      if (entry !== undefined) this.#take(entry);
+      if (topic !== undefined && topic.entry.topicId !== entry?.topicId) this.#removeTopic(topic);
+      if (entry !== undefined) this.#applyTopic(entry);
     }
   }
 
   /**
-   * For a broker that is alone: makes and opens partitions `from` and up, and then lets `commit` write the record that
-   * announces them. All of it happens or nothing: a full disk leaves no half topic.
+   * On a standalone broker, creates and opens the partitions from index `from` on, and then calls `commit` to write
+   * their metadata record. The operation is atomic, so a full disk does not leave a partial topic.
    */
   async prepare(entry: TopicEntry, from: PartitionId, commit: () => Promise<void>): Promise<void> {
-    // The record of an earlier try may be stored. New files must not take the place of its files.
+    // The record of an earlier attempt may have been stored, and its files must not be replaced.
     if (this.#options.metadata.failure !== null) throw this.#options.metadata.failure;
-    const wanted = partitionsOf(entry, from);
+    const newPartitions = partitionsOf(entry, from);
     let added: readonly Replica[] = [];
     try {
-      await this.#files.create(entry, wanted);
-      const opened = await this.#open(entry, wanted, this.#settingsOf(entry));
-      added = wanted.map((partition) => opened.get(partition)!);
+      await this.#files.create(entry, newPartitions);
+      const opened = await this.#open(entry, newPartitions, this.#settingsOf(entry));
+      added = newPartitions.map((partition) => opened.get(partition)!);
       const failed = added.find((replica) => replica.failure !== null);
       if (failed !== undefined) throw failed.failure;
       this.#prepared.set(entry.name, added);
       await commit();
     } catch (thrown) {
       this.#prepared.delete(entry.name);
-      await closeAll(added, new SentinelError("storage_error", notMade(entry)));
-      // After a failed sync it is unknown whether the record is there: the next start decides what the files are.
+      await closeAll(added, new SentinelError("storage_error", creationFailedMessage(entry)));
+      // After a failed fsync, the record may or may not be stored. Leave the files for the next startup to resolve.
       if (this.#options.metadata.failure === null) await this.#files.remove(entry, from);
-      throw storageError(thrown, notMade(entry));
+      throw storageError(thrown, creationFailedMessage(entry));
     }
   }
 
@@ -173,17 +182,17 @@ export class ReplicaReconciler {
     };
     const closeReplicas = async (): Promise<void> => {
       await this.#replaceLsmReplicas(offline);
-      // After a stop, the replicas may not have been closed.
+      // During shutdown, the replicas may not have been closed.
       abortIfStopped();
     };
     const salvaged = store.salvageLsmStore(closeReplicas, abortIfStopped);
     // No topic has this name.
-    this.#turns.enqueue("", async () => {
+    this.#topicLocks.enqueue("", async () => {
       const delayMs = await salvaged.then(() => 0, (thrown: unknown) => {
         onError?.(asSentinelError(storageError(thrown, "The LSM store could not be salvaged")));
         return LIMITS.lsmSalvageRetryMs;
       });
-      await this.#replaceLsmReplicas(({ entry }, partition) => this.#remote(entry, partition));
+      await this.#replaceLsmReplicas(({ entry }, partition) => this.#nonLocalReplica(entry, partition));
       for (const { entry } of this.#lsmTopics) this.#settleLater(entry.name);
       this.#nextSalvageMs = clock.monotonicMs() + delayMs;
     });
@@ -193,10 +202,10 @@ export class ReplicaReconciler {
     return [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm");
   }
 
-  /** Closes this node's replicas in the LSM store, and puts others in their place. */
+  /** Closes this node's replicas in the LSM store and substitutes the result of `replacement` for each. */
   async #replaceLsmReplicas(replacement: (topic: Topic, partition: PartitionId) => Replica): Promise<void> {
     await Promise.all(this.#lsmTopics.map(({ entry }) =>
-      this.#turns.run(entry.name, async () => {
+      this.#topicLocks.run(entry.name, async () => {
         const topic = this.#current(entry);
         if (topic === null) return;
         const local = topic.replicas.filter((replica) => !(replica instanceof NonLocalReplica));
@@ -207,23 +216,23 @@ export class ReplicaReconciler {
     ));
   }
 
-  /** Begins no more work on files: it fails with `reason`, and the next start does what is left. */
+  /** Fails new file operations with `reason`. The next startup completes the remaining work. */
   stop(reason: SentinelError): void {
     this.#files.stopped = reason;
     this.#stop.resolve();
   }
 
-  /** After `stop`: closes every log, whatever becomes of the others. Fails with the first failure. */
+  /** Closes every log, even if some fail to close, and then throws the first failure. Call `stop` first. */
   async close(reason: SentinelError): Promise<void> {
-    await this.#swept;
-    while (!this.isSettled) await this.#turns.whenAllDone();
+    await this.#cleanedUp;
+    while (!this.isSettled) await this.#topicLocks.whenAllDone();
     const failures = await closeAll([...this.#topics.values()].flatMap((topic) => topic.replicas), reason);
     if (failures.length > 0) throw storageError(failures[0], "A log could not be closed");
   }
 
-  // -- Topics, at once ------------------------------------------------------------------------------------------------
+  // -- Topics (synchronous) -------------------------------------------------------------------------------------------
 
-  #take(entry: TopicEntry): void {
+  #applyTopic(entry: TopicEntry): void {
     const { name } = entry;
     this.#heldIds.add(entry.topicId);
     const hasGrown = entry.partitions > (this.#topics.get(name)?.entry.partitions ?? 0);
@@ -233,62 +242,70 @@ export class ReplicaReconciler {
       this.#prepared.delete(name);
       this.#partitionsAddedMs.set(name, this.#options.clock.monotonicMs());
     }
-    const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
-    const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
-    for (const replica of there) configure(replica, topic);
+    const existing = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
+    const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => existing[partition]);
+    for (const replica of existing) configure(replica, topic);
     if (prepared.length > 0) {
-      // Nobody has to wait for these rows: the record says as much, and a start makes up for them.
+      // No request waits for these rows, because the next startup can recreate them from the metadata record.
       const partitions = prepared.map(({ partition }) => partition);
-      this.#turns.enqueue(name, async () => void await isDone(() => this.#files.putRows(entry, partitions)));
+      this.#topicLocks.enqueue(
+        name,
+        async () => void await tryStorageWork(() => this.#files.putRows(entry, partitions)),
+      );
     } else this.#settleLater(name);
-    this.#tell(name);
+    this.#notify(name);
   }
 
-  /** A topic was deleted: its logs are closed and its files removed. */
-  #end({ entry, replicas }: Topic): void {
+  /** Closes the logs of a deleted topic and removes its files. */
+  #removeTopic({ entry, replicas }: Topic): void {
     const { name, topicId, partitions } = entry;
     this.#topics.delete(name);
     this.#partitionsAddedMs.delete(name);
-    this.#turns.enqueue(name, async () => {
-      const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
-      await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));
+    this.#topicLocks.enqueue(name, async () => {
+      const removed = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
+      await Promise.all(replicas.map((replica) => tryStorageWork(() => replica.close(removed))));
       this.#options.member?.view.forget(topicId, partitions);
-      await this.#swept;
+      await this.#cleanedUp;
       await this.#files.remove(entry);
       this.#heldIds.delete(topicId);
     });
-    this.#tell(name);
+    this.#notify(name);
   }
 
-  /** A partition that has no replica here is on other nodes. */
+  /** Partitions without a local replica are represented by a `NonLocalReplica`. */
   #publish(entry: TopicEntry, settings: TopicSettings, replicaOf: (at: PartitionId) => Replica | undefined): Topic {
-    const replicas = partitionsOf(entry).map((partition) => replicaOf(partition) ?? this.#remote(entry, partition));
-    const topic: Topic = { entry, config: shownConfig(entry, this.#options.configDefaults), settings, replicas };
+    const replicas = partitionsOf(entry).map((partition) =>
+      replicaOf(partition) ?? this.#nonLocalReplica(entry, partition)
+    );
+    const topic: Topic = { entry, config: reportedConfig(entry, this.#options.configDefaults), settings, replicas };
     this.#topics.set(entry.name, topic);
     return topic;
   }
 
-  /** Puts replicas into their topic. False: the topic is gone, and the replicas are the caller's to close. */
+  /**
+   * Installs replicas in their topic. Returns false if the topic no longer exists, in which case the caller must close
+   * them.
+   */
   #put(entry: TopicEntry, replicas: ReadonlyMap<PartitionId, Replica>): boolean {
     const topic = this.#current(entry);
     if (topic === null) return false;
     for (const replica of replicas.values()) configure(replica, topic);
     this.#publish(topic.entry, topic.settings, (partition) => replicas.get(partition) ?? topic.replicas[partition]);
-    this.#tell(entry.name);
+    this.#notify(entry.name);
     return true;
   }
 
-  /** This incarnation of a topic as it is now; null: it is gone, or the broker stops. */
+  /** Returns the current state of this topic incarnation, or null if it was deleted or the broker is shutting down. */
   #current({ name, topicId }: TopicEntry): Topic | null {
     const topic = this.#topics.get(name);
     return this.#files.stopped === null && topic?.entry.topicId === topicId ? topic : null;
   }
 
-  #tell(name: string): void {
+  #notify(name: string): void {
     for (const changed of [...this.onChange]) changed(name);
   }
 
-  #remote({ name, topicId }: TopicEntry, partition: PartitionId): Replica {
+  #nonLocalReplica({ name, topicId }: TopicEntry, partition: PartitionId): Replica {
     return new NonLocalReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
   }
 
@@ -297,15 +314,15 @@ export class ReplicaReconciler {
     return topicSettings({ ...brokerConfigs.inheritedBy(name), ...config }, configDefaults);
   }
 
-  // -- Files, in turn -------------------------------------------------------------------------------------------------
+  // -- Files (serialized per topic) -----------------------------------------------------------------------------------
 
-  /** While a partition moves, nobody removes a replica: its leader may still need it. */
+  /** No replica is removed during a reassignment, because the leader may still need it. */
   #planOf(entry: TopicEntry, partition: PartitionId): Plan {
-    const isWanted = this.#files.nodesOf(entry, partition).includes(this.#options.node);
+    const isAssigned = this.#files.nodesOf(entry, partition).includes(this.#options.node);
     const row = this.#files.rowOf(entry, partition);
-    if (row === null) return isWanted ? "make" : "none";
+    if (row === null) return isAssigned ? "create" : "none";
     if (row.isRemoved) return "remove";
-    if (!isWanted && (entry.moves.get(partition) ?? null) === null) return "leave";
+    if (!isAssigned && (entry.moves.get(partition) ?? null) === null) return "leave";
     return this.#pendingRebuilds.has(row.group) ? "rebuild" : "open";
   }
 
@@ -321,29 +338,32 @@ export class ReplicaReconciler {
       return plan === "none" || (plan === "open" && !(replica instanceof NonLocalReplica));
     });
     if (isSettled) return;
-    this.#turns.enqueue(name, async () => {
-      await this.#swept;
+    this.#topicLocks.enqueue(name, async () => {
+      await this.#cleanedUp;
       const current = this.#current(topic.entry);
       if (current === null || await this.#settle(current) || this.#files.stopped !== null) return;
-      // There may be room on the disk later, or a leader.
+      // Retry later, when disk space or a leader may be available.
       this.#options.clock.after(LIMITS.replicaRetryMs, () => this.#settleLater(name));
     });
   }
 
-  /** Removes, makes and opens replicas. False: something is left to do; what could not be made is offline until then. */
+  /**
+   * Removes, creates and opens replicas. Returns false if work remains. Replicas that could not be created are offline
+   * until a retry succeeds.
+   */
   async #settle(topic: Topic): Promise<boolean> {
     const { entry, replicas, settings } = topic;
     let isComplete = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
     const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof NonLocalReplica);
-    const missing = this.#planned(entry, "make");
-    const failure = await this.#make(entry, missing);
+    const missing = this.#planned(entry, "create");
+    const failure = await this.#create(entry, missing);
     for (const partition of this.#planned(entry, "rebuild")) {
       const reason = new SentinelError(
         "storage_error",
-        `${partitionName(entry.name, partition)} is being rebuilt here`,
+        `${partitionName(entry.name, partition)} is being rebuilt on this node`,
       );
-      await isDone(() => replicas[partition]!.close(reason));
-      if (await isDone(() => this.#files.rebuild(entry, partition))) {
+      await tryStorageWork(() => replicas[partition]!.close(reason));
+      if (await tryStorageWork(() => this.#files.rebuild(entry, partition))) {
         this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
         closed.push(partition);
       } else isComplete = false;
@@ -353,56 +373,59 @@ export class ReplicaReconciler {
       for (const partition of missing) opened.set(partition, new OfflineReplica(entry.name, partition, failure));
     }
     if (opened.size > 0 && !this.#put(entry, opened)) {
-      const reason = new SentinelError("unknown_topic", `The topic ${entry.name} is not there any more`);
+      const reason = new SentinelError("unknown_topic", `The topic ${entry.name} no longer exists`);
       await closeAll([...opened.values()], reason);
     }
     return isComplete && failure === null;
   }
 
-  /** Makes all of these replicas, or none and says why. */
-  async #make(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<SentinelError | null> {
+  /** Creates all of these replicas and returns null, or creates none and returns the error. */
+  async #create(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<SentinelError | null> {
     try {
       await this.#files.create(entry, partitions);
       await this.#files.putRows(entry, partitions);
       return null;
     } catch (thrown) {
-      const failure = asSentinelError(storageError(thrown, notMade(entry)));
+      const failure = asSentinelError(storageError(thrown, creationFailedMessage(entry)));
       if (failure.code === "internal") throw thrown;
       for (const partition of partitions) await this.#files.remove(entry, partition, partition + 1);
       return failure;
     }
   }
 
-  /** The partitions have moved to other nodes. False: some files are left. */
+  /** Removes the replicas of partitions that were reassigned to other nodes. Returns false if some remain. */
   async #leave({ entry, replicas }: Topic, partitions: readonly PartitionId[]): Promise<boolean> {
     if (partitions.length === 0) return true;
-    const gone = new Map<PartitionId, Replica>();
+    const removed = new Map<PartitionId, Replica>();
     await inParallel(partitions.length, async (at) => {
       const [partition, replica] = [partitions[at]!, replicas[partitions[at]!]!];
       const { leaderMessages } = replica;
       if (!await this.#isReleased(entry, partition) || replica.leaderMessages !== leaderMessages) return;
-      gone.set(partition, this.#remote(entry, partition));
-      const moved = `${partitionName(entry.name, partition)} has moved to other nodes`;
+      removed.set(partition, this.#nonLocalReplica(entry, partition));
+      const moved = `${partitionName(entry.name, partition)} was reassigned to other nodes`;
       await replica.close(new SentinelError("not_leader", moved)).catch(() => {});
     });
-    if (gone.size > 0) this.#put(entry, gone);
-    let isComplete = gone.size === partitions.length;
-    for (const partition of gone.keys()) {
+    if (removed.size > 0) this.#put(entry, removed);
+    let isComplete = removed.size === partitions.length;
+    for (const partition of removed.keys()) {
       this.#options.member?.view.lead(entry.topicId, partition, null);
       this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
       if (!await this.#files.remove(entry, partition, partition + 1)) isComplete = false;
     }
-    // While the leader was asked, the metadata may have brought a partition back.
+    // A partition may have been assigned back to this node during the call to the leader.
     if (isComplete) this.#settleLater(entry.name);
     return isComplete;
   }
 
-  /** The metadata alone cannot say it: a leader may know older or newer ones than this node, and count on the replica. */
+  /**
+   * The local metadata is not sufficient: the leader's may be older or newer, and the leader may still depend on the
+   * replica.
+   */
   async #isReleased(entry: TopicEntry, partition: PartitionId): Promise<boolean> {
     if (this.#files.rowOf(entry, partition)?.isRemoved) return true;
     const leader = this.#options.member?.view.leaderOf(entry.topicId, partition) ?? null;
-    if (leader === null || this.askLeader === null || this.#files.stopped !== null) return false;
-    return await this.askLeader(leader.node, entry.topicId, partition).catch(() => false);
+    if (leader === null || this.checkReleased === null || this.#files.stopped !== null) return false;
+    return await this.checkReleased(leader.node, entry.topicId, partition).catch(() => false);
   }
 
   async #open(
@@ -425,27 +448,29 @@ export class ReplicaReconciler {
     return replicas;
   }
 
-  #sweep(): Promise<string[]> {
-    return this.#files.sweep((topicId) => this.#heldIds.has(topicId) && !this.#options.table.hasPartition(topicId, 0));
+  #cleanUp(): Promise<string[]> {
+    return this.#files.collectGarbage((topicId) =>
+      this.#heldIds.has(topicId) && !this.#options.table.hasPartition(topicId, 0)
+    );
   }
 
-  async #sweepLater(): Promise<void> {
+  async #cleanUpWhenCurrent(): Promise<void> {
     const { metadata, state, onError } = this.#options;
     const { promise: stop } = this.#stop;
     // Metadata that cannot be read never become current.
     await Promise.race([metadata.whenApplied(state.metadataOffset).catch(() => stop), stop]);
     if (this.#files.stopped !== null) return;
-    await isDone(async () => {
-      for (const name of await this.#sweep()) {
+    await tryStorageWork(async () => {
+      for (const name of await this.#cleanUp()) {
         onError?.(new SentinelError("storage_error", strayDirectoryMessage(name)));
       }
     });
   }
 }
 
-/** For the broker's log. */
+/** The log message for a quarantined directory. */
 export function strayDirectoryMessage(name: string): string {
-  return `Set aside the directory ${name}: it belongs to no topic of this broker`;
+  return `Quarantined the stray directory ${name}: it belongs to no topic of this broker`;
 }
 
 function configure(replica: Replica, { entry, settings }: Topic): void {
@@ -454,7 +479,7 @@ function configure(replica: Replica, { entry, settings }: Topic): void {
   if (nodes !== undefined) replica.setMembers?.(nodes);
 }
 
-/** Returns what went wrong. */
+/** Returns the errors of the replicas that failed to close. */
 async function closeAll(replicas: readonly Replica[], reason: SentinelError): Promise<unknown[]> {
   const failures: unknown[] = [];
   await inParallel(replicas.length, async (at) => {
@@ -463,6 +488,6 @@ async function closeAll(replicas: readonly Replica[], reason: SentinelError): Pr
   return failures;
 }
 
-function notMade({ name }: TopicEntry): string {
-  return `The partitions of ${name} could not be made`;
+function creationFailedMessage({ name }: TopicEntry): string {
+  return `Failed to create the partitions of ${name}`;
 }

@@ -1,7 +1,7 @@
 /**
- * The broker's topics, as everything else sees them: from a name to settings and partitions. A change goes through four parts:
- * `topic_changes.ts` checks it, `topic_controller.ts` commits its record, `topic_table.ts` applies that on every node, and
- * `local_partitions.ts` makes the node's replicas follow.
+ * Maps topic names to their configs and replicas for the rest of the broker. A topic change has four stages:
+ * `topic_change_validator.ts` validates it, `topic_controller.ts` commits its record, `topic_table.ts` applies the
+ * record on every node, and `replica_reconciler.ts` updates the node's replicas.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -17,7 +17,7 @@ import type { TopicController } from "./controller/topic_controller.ts";
 import type { ReplicaReconciler, ReplicaReconcilerOptions } from "./replica_reconciler.ts";
 import type { CreateTopicOptions } from "./types.ts";
 
-/** A topic that is there, with its replicas. */
+/** An existing topic with its replicas. */
 export interface Topic {
   readonly entry: TopicEntry;
   /** The configs that are set on the topic itself. */
@@ -33,15 +33,15 @@ export interface TopicRegistryOptions
   readonly controller: TopicController;
 }
 
-/** What a node of a cluster asks of whichever node is the controller. */
+/** Requests from a cluster node to the current controller. */
 export interface ControllerCalls {
-  /** Has a topic made if it is missing, and resolves when it is known here. */
+  /** Creates the topic if it does not exist, and resolves when this node's metadata contains it. */
   getOrCreateTopic(name: string, options: CreateTopicOptions): Promise<void>;
   /** Resolves when this node has applied every record that was committed before the call. */
   passBarrier(): Promise<void>;
 }
 
-/** What opening found, for the start's lines. */
+/** Statistics from opening the replicas, for the startup log. */
 export interface OpenReport {
   segments: number;
   /** The largest end offset of all partitions. */
@@ -52,19 +52,19 @@ export interface OpenReport {
 }
 
 export class TopicRegistry {
-  /** Called with the name of a topic that has come, has changed, or is gone. Must not throw. */
+  /** Listeners that are called with the name of a topic that was created, changed or deleted. They must not throw. */
   readonly onChange: Set<(name: string) => void>;
   readonly changes: TopicChangeValidator;
   readonly controller: TopicController;
-  readonly local: Pick<ReplicaReconciler, "askLeader">;
-  /** Set in a cluster. */
+  readonly local: Pick<ReplicaReconciler, "checkReleased">;
+  /** Null on a standalone broker. */
   calls: ControllerCalls | null = null;
   readonly #options: TopicRegistryOptions;
-  readonly #open: ReadonlyMap<string, Topic>;
+  readonly #topics: ReadonlyMap<string, Topic>;
 
   constructor(options: TopicRegistryOptions) {
     this.#options = options;
-    this.#open = options.local.topics;
+    this.#topics = options.local.topics;
     this.onChange = options.local.onChange;
     this.local = options.local;
     this.changes = options.changes;
@@ -72,28 +72,28 @@ export class TopicRegistry {
   }
 
   get(name: string): Topic | undefined {
-    return this.#open.get(name);
+    return this.#topics.get(name);
   }
 
   names(): string[] {
     return this.#options.table.names();
   }
 
-  /** The name of the topic that has this id now, or null. */
+  /** Returns the name of the topic with this id, or null. */
   nameOf(topicId: string): string | null {
     return this.#options.table.nameOf(topicId) ?? null;
   }
 
-  /** Whether this node alone decides about topics. Then a topic that it does not know is gone. */
+  /** Whether the broker is standalone. If so, its metadata is always current, and an unknown topic does not exist. */
   get isAlone(): boolean {
     return this.#options.member === null;
   }
 
   /**
-   * Resolves when those of these topics that are not known here are sure to be gone: another node may know a new one first.
-   * Fails when no controller answers.
+   * Resolves when any of these topics that is unknown locally is certain to have been deleted, as opposed to created so
+   * recently that this node has not applied its record. Fails if no controller responds.
    */
-  async confirmGone(topicIds: Iterable<string>): Promise<void> {
+  async confirmDeleted(topicIds: Iterable<string>): Promise<void> {
     if (this.calls === null) return;
     for (const topicId of topicIds) if (this.nameOf(topicId) === null) return await this.calls.passBarrier();
   }
@@ -104,23 +104,26 @@ export class TopicRegistry {
   }
 
   values(): IterableIterator<Topic> {
-    return this.#open.values();
+    return this.#topics.values();
   }
 
-  /** The topic, made now when it is not there; two at once get the same. In a cluster the controller makes it. */
+  /**
+   * Returns the topic, creating it if necessary. Concurrent calls get the same topic. In a cluster, the controller
+   * creates it.
+   */
   async getOrCreate(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
-    return this.#open.get(name) ?? await this.getInTurn(name, options);
+    return this.#topics.get(name) ?? await this.getOrCreateQueued(name, options);
   }
 
-  /** The same, behind all who asked before, also when it is there by now. */
-  async getInTurn(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
+  /** Like `getOrCreate`, but queues behind earlier calls even if the topic already exists. */
+  async getOrCreateQueued(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
     if (this.calls === null) return await this.controller.getOrCreate(name, options);
     await this.calls.getOrCreateTopic(name, options);
     await this.waitForLeaders(name);
     return mustGet(this, name);
   }
 
-  /** The number of partitions that a topic made now would get. */
+  /** The default partition count of new topics. */
   get partitionsDefault(): number {
     return this.#options.partitionsDefault;
   }
@@ -133,16 +136,16 @@ export class TopicRegistry {
     return this.#options.brokerConfigs;
   }
 
-  /** Whether the files of all topics are as the table says. */
+  /** Whether no file operation is pending for any topic. */
   get isSettled(): boolean {
     return this.#options.local.isSettled;
   }
 
-  /** Resolves when the partitions of a new topic have leaders, or after some time without. */
+  /** Resolves when every partition of a new topic has a leader, or after `topicLeadersMsMax`. */
   async waitForLeaders(name: string): Promise<void> {
     const { member, clock } = this.#options;
     await this.#options.local.whenSettled(name);
-    if (member !== null) await waitForAllLeaders(this.#open.get(name)?.replicas ?? [], member.view, clock);
+    if (member !== null) await waitForAllLeaders(this.#topics.get(name)?.replicas ?? [], member.view, clock);
   }
 
   /** See `BrokerApi.waitForFirstLeaders`. */
@@ -151,11 +154,13 @@ export class TopicRegistry {
     const remainingMs = (local.partitionsAddedMs(name) ?? -Infinity) + LIMITS.topicLeadersMsMax - clock.monotonicMs();
     if (member === null || remainingMs <= 0) return null;
     const electing =
-      this.#open.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
+      this.#topics.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
     return electing.length === 0 ? null : waitForAllLeaders(electing, member.view, clock, remainingMs);
   }
 
-  /** Closes every log, whatever becomes of the others; later appends fail with `reason`. Fails with the first failure. */
+  /**
+   * Closes every log, even if some fail to close, and then throws the first failure. Later appends fail with `reason`.
+   */
   async close(reason: SentinelError): Promise<void> {
     const { local, metadata } = this.#options;
     local.stop(reason);
@@ -168,14 +173,14 @@ export class TopicRegistry {
   }
 }
 
-/** The topic of this name; `unknown_topic` if there is none. */
+/** Returns the topic, or throws `unknown_topic`. */
 export function mustGet(topics: Pick<TopicRegistry, "get">, name: string): Topic {
   const topic = topics.get(name);
   if (topic === undefined) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
   return topic;
 }
 
-/** The replica of a partition; `unknown_partition` names what there is. */
+/** Returns the replica of a partition, or throws `unknown_partition`. */
 export function replicaOf(topic: Topic, partition: PartitionId): Replica {
   const replica = topic.replicas[partition];
   if (replica !== undefined) return replica;
@@ -186,40 +191,40 @@ export function replicaOf(topic: Topic, partition: PartitionId): Replica {
   );
 }
 
-/** Resolves when each partition has a leader that is known here, or after `timeoutMs` without. */
+/** Resolves when this node knows a leader for every partition, or after `timeoutMs`. */
 async function waitForAllLeaders(
   replicas: readonly Replica[],
   view: ClusterView,
   clock: Clock,
   timeoutMs: number = LIMITS.topicLeadersMsMax,
 ): Promise<void> {
-  const isLed = (): boolean => replicas.every(({ leader }) => leader !== null);
-  if (isLed()) return;
+  const allHaveLeaders = (): boolean => replicas.every(({ leader }) => leader !== null);
+  if (allHaveLeaders()) return;
   await new Promise<void>((resolve) => {
     const end = (): void => {
       cancel();
-      view.onChange.delete(look);
-      for (const replica of replicas) replica.onRole.delete(look);
+      view.onChange.delete(check);
+      for (const replica of replicas) replica.onRole.delete(check);
       resolve();
     };
-    const look = (): void => {
-      if (isLed()) end();
+    const check = (): void => {
+      if (allHaveLeaders()) end();
     };
     const cancel = clock.after(timeoutMs, end);
-    view.onChange.add(look);
-    for (const replica of replicas) replica.onRole.add(look);
+    view.onChange.add(check);
+    for (const replica of replicas) replica.onRole.add(check);
   });
 }
 
 /**
- * Fails with `topic_id_mismatch` when a caller means another incarnation of a topic. It was deleted and made again then:
- * an offset of the old one means another record in the new one.
+ * Throws `topic_id_mismatch` if the client refers to another incarnation of the topic. The topic was then deleted and
+ * recreated, so the client's offsets would identify different records.
  */
-export function assertTopicId(name: string, topicId: string, wanted: string | undefined): void {
-  if (wanted === undefined || wanted === topicId) return;
+export function assertTopicId(name: string, topicId: string, expectedId: string | undefined): void {
+  if (expectedId === undefined || expectedId === topicId) return;
   throw new SentinelError(
     "topic_id_mismatch",
-    `Topic ${name} has the id ${topicId}, not ${JSON.stringify(wanted.slice(0, 100))}: it was deleted and made again`,
+    `Topic ${name} has id ${topicId}, not ${JSON.stringify(expectedId.slice(0, 100))}: it was deleted and recreated`,
     { facts: { topicId } },
   );
 }

@@ -1,4 +1,4 @@
-/** Principals and their rights. */
+/** Principals and authorization. */
 import { type Acl, type AclFilter, type AclRule, ANY_NAME, type Operation, type Resource } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 
@@ -8,33 +8,38 @@ export type Principal =
   | { readonly kind: "user"; readonly name: string }
   | { readonly kind: "token"; readonly id: string; readonly name: string };
 
-/** Whose quota counts for it. A token counts for the user of its name. */
+/** Returns the user whose quota applies to a principal. A token uses the quota of the user with the same name. */
 export function userOf(principal: Principal): string {
   return principal.kind === "anonymous" ? "ANONYMOUS" : principal.name;
 }
 
-/** What a caller may do now: asked at each call, since credentials can end while a connection is open. */
+/**
+ * Authorizes one client. It is consulted on every request, because credentials can expire or be revoked while a
+ * connection is open.
+ */
 export interface Authorizer {
   readonly principal: Principal;
-  /** Why the caller may do nothing, or null: it has shown no credentials, or they have ended. */
+  /**
+   * Returns an error if the client is unauthenticated or its credentials have expired or been revoked, otherwise null.
+   */
   end(): SentinelError | null;
-  /** `name` null: on at least one resource of this type. */
+  /** A null `name` checks whether the operation is allowed on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
-  /** Is told what the caller has done that must be found in the log, as "deleted topic orders". */
-  readonly audit?: (what: string) => void;
+  /** Records an action of the client in the audit log, for example "deleted topic orders". */
+  readonly audit?: (action: string) => void;
 }
 
-/** Everything is allowed: to anonymous callers of a broker without a secret, and to the administrator. */
+/** Allows everything. Used for the administrator, and for anonymous clients of a broker without a secret. */
 export function allowAll(principal: Principal): Authorizer {
   return { principal, end: () => null, allows: () => true };
 }
 
-/** Nothing is allowed, for the reason given. */
+/** Denies everything with the given error. */
 export function denyAll(reason: SentinelError): Authorizer {
   return { principal: { kind: "anonymous" }, end: () => reason, allows: () => false };
 }
 
-/** What the rules of that moment allow, until `end` says why no longer. */
+/** Evaluates the current rules on every check. Denies everything once `end` returns an error. */
 export function aclAuthorizer(
   rules: () => readonly (AclRule | Acl)[],
   principal: Principal,
@@ -49,43 +54,43 @@ export function aclAuthorizer(
 
 const FORBIDDEN = { topic: "forbidden_topic", group: "forbidden_group", cluster: "forbidden_cluster" } as const;
 
-/** Why a call was refused: it names the operation and the resource that are missing. */
+/** Returns the error for a denied request. It names the required operation and resource. */
 export function authorizationError(
-  rights: Authorizer,
+  authorizer: Authorizer,
   operation: Operation,
   resource: Resource,
   name: string | null,
 ): SentinelError {
-  const ended = rights.end();
-  if (ended !== null) return ended;
-  const which = resource === "cluster" ? "the cluster" : name === null ? `any ${resource}` : `${resource} ${name}`;
+  const authenticationError = authorizer.end();
+  if (authenticationError !== null) return authenticationError;
+  const target = resource === "cluster" ? "the cluster" : name === null ? `any ${resource}` : `${resource} ${name}`;
   const detail = `${
-    describePrincipal(rights.principal)
-  } may not do this: it needs the right "${operation}" on ${which}`;
+    describePrincipal(authorizer.principal)
+  } is not authorized: this request requires the "${operation}" permission on ${target}`;
   return new SentinelError(FORBIDDEN[resource], detail);
 }
 
-/** As the beginning of a sentence. */
+/** The result is capitalized, for use at the start of a sentence. */
 export function describePrincipal(principal: Principal): string {
-  if (principal.kind === "anonymous") return "A caller without credentials";
+  if (principal.kind === "anonymous") return "An anonymous client";
   return principal.kind === "user" ? `User ${principal.name}` : `Token ${principal.name}`;
 }
 
 /**
- * Kafka's access control lists: rules that allow or deny an operation on resources of one name, or of all names with one
- * beginning. Pure. As in Kafka a deny wins, and what no rule allows is refused.
+ * Kafka-style ACL evaluation. A rule allows or denies an operation on resources with a literal name or a name prefix.
+ * As in Kafka, deny takes precedence, and anything that no rule allows is denied.
  */
 
-/** Of a token, or of a user. */
+/** A token's rule or a user's ACL. */
 type Rule = AclRule | Acl;
 
-/** Operations that include another one. They do so only where they are allowed: to deny them denies no more. */
-const INCLUDED_IN: Partial<Readonly<Record<Operation, readonly string[]>>> = {
+/** The operations that imply each key. Implication applies only to allow rules, not to deny rules. */
+const IMPLIED_BY: Partial<Readonly<Record<Operation, readonly string[]>>> = {
   describe: ["read", "write", "delete", "alter"],
   describe_configs: ["alter_configs"],
 };
 
-/** Whether the rules let somebody do this. `name` null: on at least one resource, whichever it is. */
+/** Whether the rules allow the operation. A null `name` checks whether it is allowed on at least one resource. */
 export function isAllowed(
   rules: readonly Rule[],
   operation: Operation,
@@ -102,10 +107,10 @@ export function isAllowed(
   return isAllowedHere;
 }
 
-/** Whether the filter finds this ACL, by Kafka's rules. */
+/** Whether the ACL matches the filter, by Kafka's rules. */
 export function matchesFilter(filter: AclFilter, acl: Acl): boolean {
-  for (const member of ["principal", "host", "permission", "operation", "resource"] as const) {
-    if (filter[member] !== undefined && filter[member] !== acl[member]) return false;
+  for (const field of ["principal", "host", "permission", "operation", "resource"] as const) {
+    if (filter[field] !== undefined && filter[field] !== acl[field]) return false;
   }
   const { pattern, name } = filter;
   if (pattern !== undefined && pattern !== "match" && pattern !== acl.pattern) return false;
@@ -115,14 +120,14 @@ export function matchesFilter(filter: AclFilter, acl: Acl): boolean {
 
 function allows(rule: Rule, operation: Operation): boolean {
   return rule.operation === operation || rule.operation === "all" ||
-    INCLUDED_IN[operation]?.includes(rule.operation) === true;
+    IMPLIED_BY[operation]?.includes(rule.operation) === true;
 }
 
-function covers({ pattern, name }: Rule, asked: string): boolean {
-  return pattern === "prefixed" ? asked.startsWith(name) : name === asked || name === ANY_NAME;
+function covers({ pattern, name }: Rule, resourceName: string): boolean {
+  return pattern === "prefixed" ? resourceName.startsWith(name) : name === resourceName || name === ANY_NAME;
 }
 
-/** Whether some rule allows it, and no other denies all that this rule allows. */
+/** Whether some allow rule permits the operation and is not entirely covered by a deny rule. */
 function isAllowedSomewhere(rules: readonly Rule[], operation: Operation, resource: Resource): boolean {
   const ofResource = rules.filter((rule) => rule.resource === resource);
   const denied = ofResource.filter((rule) =>
@@ -133,7 +138,7 @@ function isAllowedSomewhere(rules: readonly Rule[], operation: Operation, resour
   );
 }
 
-/** Whether every name of `inner` is one of `outer`'s. */
+/** Whether `outer` matches every name that `inner` matches. */
 function coversAll(outer: Rule, inner: Rule): boolean {
   if (outer.pattern === "literal" && outer.name === ANY_NAME) return true;
   if (inner.pattern === "literal" && inner.name === ANY_NAME) return outer.pattern === "prefixed" && outer.name === "";

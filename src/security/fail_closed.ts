@@ -1,7 +1,7 @@
 /**
- * Fallbacks for invalid user, token, ACL and quota records in the metadata log. Skipping such a record could leave a deny
- * ACL unenforced or an old password valid, so it is replaced by records that grant no more access than it could have.
- * They are ordinary records: snapshots keep them, and the administrator can list and undo them.
+ * Fallbacks for invalid user, token, ACL and quota records in the metadata log. Skipping such a record could leave a
+ * deny ACL unenforced or an old password valid, so it is replaced by records that grant no more access than it could
+ * have. They are ordinary records: snapshots keep them, and the administrator can list and undo them.
  */
 import { aclSchema, ANY_NAME, CLUSTER, EVERY_USER, RESOURCES } from "../base/acl_rule.ts";
 import type { MetadataRecord } from "../metadata/metadata_log.ts";

@@ -1,6 +1,6 @@
 /**
- * The quotas of clients, and what is used of them on this node. As in Kafka, the most exact quota counts: a user with a
- * client id before the user, the user before its client id, a name before everybody.
+ * Client quotas and their usage on this node. As in Kafka, the most specific quota applies: user and client id take
+ * precedence over user, user over client id, and a named entity over the default.
  */
 import { type Quota, type QuotaChange, type QuotaEntity, type QuotaKey, quotaSchema } from "../base/quota.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -9,63 +9,63 @@ import type { MetadataRecord } from "../metadata/metadata_log.ts";
 import type { Clock } from "../platform/clock.ts";
 import { readMetadata } from "./security_table.ts";
 
-/** What one caller may still send and fetch. */
+/** Tracks the quota usage of one client. */
 export interface ClientQuota {
-  /** Whether there is a quota for it. */
+  /** Whether a quota of this type applies to the client. */
   isLimited(key: QuotaKey): boolean;
-  /** How long it is to pause, in ms, since it has used up its quota of this kind; 0: not at all. */
+  /** The time in milliseconds for which the client must be throttled, or 0 if it is within this quota. */
   throttleTimeMs(key: QuotaKey): number;
-  /** It sends or has fetched so many bytes. */
+  /** Records bytes that the client produced or fetched. */
   use(key: "producer_byte_rate" | "consumer_byte_rate", bytes: number): void;
-  /** Works on a request of it, and counts how long that keeps the event loop: waits do not count. */
+  /** Runs `task` and charges its synchronous execution time to the request quota. Time spent waiting is not charged. */
   work<Result>(task: () => Result): Result;
 }
 
-/** Where there are no quotas. */
+/** A client to which no quota applies. */
 export const UNLIMITED: ClientQuota = {
   isLimited: () => false,
   throttleTimeMs: () => 0,
   use: () => {},
   work: (task) => task(),
 };
-export const NO_QUOTAS: Pick<Quotas, "allowanceOf"> = { allowanceOf: () => UNLIMITED };
+export const NO_QUOTAS: Pick<Quotas, "quotaFor"> = { quotaFor: () => UNLIMITED };
 
-const DONE: Readonly<Record<QuotaKey, string>> = {
-  producer_byte_rate: "More was sent",
-  consumer_byte_rate: "More was fetched",
-  request_percentage: "Requests took more time",
+const QUOTA_LABELS: Readonly<Record<QuotaKey, string>> = {
+  producer_byte_rate: "Produce rate",
+  consumer_byte_rate: "Fetch rate",
+  request_percentage: "Request processing time",
 };
 
 /**
- * Null: the caller may go on. A throttled client's requests in flight are still accepted. A client that ignores the
- * throttle, or uses many connections, is refused.
+ * Returns null if the request can proceed. Requests that a throttled client already has in flight are still accepted. A
+ * client that ignores the throttle, or uses many connections, is rejected.
  */
-export function quotaError(allowance: ClientQuota, key: QuotaKey): SentinelError | null {
-  const retryAfterMs = allowance.throttleTimeMs(key) - LIMITS.quotaExcessMs;
+export function quotaError(quota: ClientQuota, key: QuotaKey): SentinelError | null {
+  const retryAfterMs = quota.throttleTimeMs(key) - LIMITS.quotaExcessMs;
   if (retryAfterMs <= 0) return null;
-  const detail = `${DONE[key]} than the quota ${key} allows; go on in ${Math.ceil(retryAfterMs / 1_000)} s`;
+  const detail = `${QUOTA_LABELS[key]} exceeds the ${key} quota. Retry in ${Math.ceil(retryAfterMs / 1_000)} s`;
   return new SentinelError("overloaded", detail, { facts: { retryAfterMs } });
 }
 
-/** Works on a request unless the caller is far ahead of its quota: then it fails with `overloaded`. */
-export function workWithin<Result>(allowance: ClientQuota, task: () => Result): Result {
-  const refused = quotaError(allowance, "request_percentage");
-  if (refused !== null) throw refused;
-  return allowance.work(task);
+/** Runs `task` under the request quota. Throws `overloaded` if the client is far above that quota. */
+export function runWithinQuota<Result>(quota: ClientQuota, task: () => Result): Result {
+  const error = quotaError(quota, "request_percentage");
+  if (error !== null) throw error;
+  return quota.work(task);
 }
 
 export function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, each) => total + each, 0);
 }
 
-/** When the rate will have let through all that was used, by the monotonic clock. */
+/** `paidMs` is the monotonic time at which the quota rate will have covered all recorded usage. */
 interface Meter {
   paidMs: number;
-  /** Of the quotas by which it was used. */
+  /** The version of the quotas under which the usage was recorded. */
   version: number;
 }
 
-/** Which limit is a caller's, and who shares it. */
+/** The limit that applies to a client. Clients with the same `meter` share it. */
 interface Limit {
   readonly key: QuotaKey;
   readonly perSecond: number;
@@ -76,7 +76,7 @@ function keyOf({ user, clientId }: QuotaEntity): string {
   return JSON.stringify([user === undefined ? 0 : user, clientId === undefined ? 0 : clientId]);
 }
 
-/** Without limits: the entity has no quota any more. */
+/** A quota without limits produces a record that removes the entity's quota. */
 export function quotaRecord(quota: Quota): MetadataRecord {
   return { type: "quota", ...quota, ...(Object.keys(quota.limits).length === 0 ? { removed: true } : {}) };
 }
@@ -86,7 +86,7 @@ export class Quotas {
   readonly #quotas = new Map<string, Quota>();
   readonly #meters = new Map<string, Meter>();
   #version = 0;
-  #sweptMs = -Infinity;
+  #lastEvictionMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -96,7 +96,7 @@ export class Quotas {
     return this.#quotas.size;
   }
 
-  /** In the order in which they were made. */
+  /** Returns all quotas in creation order. */
   all(): readonly Quota[] {
     return [...this.#quotas.values()];
   }
@@ -105,21 +105,24 @@ export class Quotas {
     return this.#quotas.get(keyOf(entity));
   }
 
-  /** The quotas of these entities as they are after the changes; without limits where none are left. */
+  /**
+   * Returns the quotas of the affected entities after the changes. An entity whose limits were all removed has empty
+   * `limits`.
+   */
   after(changes: readonly QuotaChange[]): readonly Quota[] {
     const quotas = new Map<string, Quota>();
     for (const { limits, ...entity } of changes) {
       const key = keyOf(entity);
       const before = quotas.get(key) ?? this.#quotas.get(key);
-      const left = Object.entries({ ...before?.limits, ...limits }).filter(([, rate]) => rate !== null);
-      quotas.set(key, { ...entity, limits: Object.fromEntries(left) });
+      const remaining = Object.entries({ ...before?.limits, ...limits }).filter(([, rate]) => rate !== null);
+      quotas.set(key, { ...entity, limits: Object.fromEntries(remaining) });
     }
     return [...quotas.values()];
   }
 
-  /** Takes over a record of the metadata log. */
-  apply({ type: _, removed, ...said }: MetadataRecord): void {
-    const quota = readMetadata(quotaSchema, "quota", said);
+  /** Applies a quota record from the metadata log. */
+  apply({ type: _, removed, ...fields }: MetadataRecord): void {
+    const quota = readMetadata(quotaSchema, "quota", fields);
     if (removed === true) this.#quotas.delete(keyOf(quota));
     else this.#quotas.set(keyOf(quota), quota);
     this.#version += 1;
@@ -130,8 +133,8 @@ export class Quotas {
     this.#version += 1;
   }
 
-  /** `clientId`: as the client calls itself; empty when it does not. */
-  allowanceOf(user: string, clientId: string): ClientQuota {
+  /** `clientId` is the id that the client reports, or empty if it reports none. */
+  quotaFor(user: string, clientId: string): ClientQuota {
     let version = -1;
     const limits = new Map<QuotaKey, Limit | null>();
     const limitOf = (key: QuotaKey): Limit | null => {
@@ -159,7 +162,7 @@ export class Quotas {
         try {
           return task();
         } finally {
-          // A second of work is 100 % of a second.
+          // One second of processing uses 100 percent for one second.
           use("request_percentage", (this.#clock.monotonicMs() - startedMs) / 10);
         }
       },
@@ -187,24 +190,24 @@ export class Quotas {
     return null;
   }
 
-  /** All for whom there is no room share one. */
+  /** When `quotaMetersMax` is reached, all further clients share one meter per quota type. */
   #meterOf({ key, meter: own }: Limit): Meter {
     const nowMs = this.#clock.monotonicMs();
     const name = this.#meters.has(own) || this.#hasCapacity(nowMs) ? own : key;
     const meter = this.#meters.get(name) ?? { paidMs: nowMs, version: this.#version };
     this.#meters.set(name, meter);
-    // Use under the old quotas causes no pause.
+    // Usage recorded under the previous quotas does not cause throttling.
     if (meter.version !== this.#version) meter.paidMs = Math.min(meter.paidMs, nowMs + LIMITS.quotaWindowMs);
     meter.version = this.#version;
     meter.paidMs = Math.max(meter.paidMs, nowMs);
     return meter;
   }
 
-  /** Forgets those who have used nothing lately, at most once a second. */
+  /** Whether another meter fits. At the limit, evicts idle meters, at most once per second. */
   #hasCapacity(nowMs: number): boolean {
     if (this.#meters.size < LIMITS.quotaMetersMax) return true;
-    if (nowMs - this.#sweptMs < 1_000) return false;
-    this.#sweptMs = nowMs;
+    if (nowMs - this.#lastEvictionMs < 1_000) return false;
+    this.#lastEvictionMs = nowMs;
     for (const [name, { paidMs }] of this.#meters) if (paidMs <= nowMs) this.#meters.delete(name);
     return this.#meters.size < LIMITS.quotaMetersMax;
   }

@@ -1,4 +1,4 @@
-/** Users, ACLs, quotas and tokens of this cluster, kept in the metadata log. */
+/** The cluster's users, ACLs, quotas and tokens, stored in the metadata log. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import {
   type Acl,
@@ -33,12 +33,12 @@ import {
 import { matchesFilter } from "./authorizer.ts";
 import { type ClientQuota, quotaRecord, Quotas, UNLIMITED } from "./quotas.ts";
 
-/** So that a token that somebody published is found, by people and by scanners. */
+/** The prefix lets people and secret scanners recognize a leaked token. */
 const TOKEN_PREFIX = "sentinel_token_";
 const TOKEN_BYTES = 32;
 const TOKEN = /^sentinel_token_[A-Za-z0-9_-]{43}$/;
 const TOKEN_ID_BYTES = 6;
-/** What a name may hold: everything that can be shown in one line. */
+/** A name can contain any character except control characters and line or paragraph separators. */
 const NAME = /^[^\p{Cc}\p{Zl}\p{Zp}]+$/u;
 const HASH_BYTES: Readonly<Record<ScramMechanism, number>> = { "SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64 };
 
@@ -52,13 +52,13 @@ function ruleFor(
 }
 
 /**
- * The rights of each user until there is an ACL: everything except changing rights. So a broker with users works
- * without a rule, and nothing changes for them before the operator writes the first one.
+ * The permissions of every user until the first ACL is created: everything except changing permissions. A broker with
+ * users therefore works without any ACL.
  */
 const RULES_WITHOUT_ACLS: readonly AclRule[] = [
   ...(["topic", "group", "cluster"] as const).map((resource) => ruleFor("allow", "all", resource, ANY_NAME)),
   ruleFor("deny", "alter", "cluster", CLUSTER),
-  // Quotas.
+  // Denies changing quotas.
   ruleFor("deny", "alter_configs", "cluster", CLUSTER),
 ];
 
@@ -66,9 +66,9 @@ export interface SecurityStoreOptions {
   readonly metadata: Pick<MetadataLog, "append" | "whenCurrent">;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether callers are asked for credentials. If not, none can be made: they would protect nothing. */
-  readonly asks: boolean;
-  /** From now on users may do only what ACLs allow. */
+  /** Whether clients must authenticate. If false, credentials cannot be created, because they would not be enforced. */
+  readonly isAuthRequired: boolean;
+  /** Called when the first ACL is created. From then on, users can do only what ACLs allow. */
   readonly onFirstAcl?: () => void;
 }
 
@@ -76,9 +76,9 @@ export class SecurityStore implements SecurityApi {
   readonly #options: SecurityStoreOptions;
   readonly #table = new SecurityTable();
   readonly #quotas: Quotas;
-  /** Protocols never call the broker directly. */
+  /** Unlimited, because only internal callers use the store directly. Protocol handlers use a per-client view. */
   readonly allowance: ClientQuota = UNLIMITED;
-  /** Changes run one at a time: each looks at what the ones before have made. */
+  /** Serializes changes, so that each one sees the result of the previous ones. */
   readonly #mutex = new Mutex();
   #notReadyError: SentinelError | null = null;
 
@@ -91,7 +91,7 @@ export class SecurityStore implements SecurityApi {
     return this.#table.users.size + this.#table.tokens.size + this.#table.aclCount + this.#quotas.size;
   }
 
-  /** See `SecurityTable`. */
+  /** See `SecurityTable.apply`. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#quotas.clear();
     if (record.type !== "quota") return this.#table.apply(record);
@@ -109,56 +109,56 @@ export class SecurityStore implements SecurityApi {
     return [...this.#table.snapshot(), ...this.#quotas.all().map(quotaRecord)];
   }
 
-  // -- Signing in ---------------------------------------------------------------------------------------------------
+  // -- Authentication -----------------------------------------------------------------------------------------------
 
-  /** Why users and tokens can be neither let in nor turned away for good now, or null. Clients retry after it. */
+  /** A retriable error while this node's metadata may be too stale to authenticate users and tokens, otherwise null. */
   get notReadyError(): SentinelError | null {
     return this.#notReadyError;
   }
 
   /**
-   * A node of a cluster starts with what it knows to be committed. That may lack a deny rule, a removal or a new user, also
-   * one that it knew before a crash. So its tables count only when `catchUp` has said true.
+   * Rejects authentication until `catchUp` resolves to true. A cluster node starts with only the metadata that it knows
+   * to be committed, which may lack a deny ACL, a removal or a new user, even one that it had applied before a crash.
    */
   rejectUntil(catchUp: () => Promise<boolean>): void {
-    if (!this.#options.asks) return;
+    if (!this.#options.isAuthRequired) return;
     this.#notReadyError = new SentinelError(
       "not_leader",
-      "This node has not yet heard from the controller who may do what",
+      "Cannot authenticate yet: this node is still loading users and ACLs from the controller. Retry shortly",
     );
     void catchUp().then((hasCaughtUp) => {
       if (hasCaughtUp) this.#notReadyError = null;
     });
   }
 
-  /** The entry of a token as a caller sent it, also when it has expired. Fails with `doubt`. */
+  /** Looks up the token that a client sent, even if it has expired. Throws `notReadyError` if that is set. */
   tokenOf(text: string): TokenEntry | undefined {
     if (this.#notReadyError !== null) throw this.#notReadyError;
     return TOKEN.test(text) ? this.#table.tokenByHash(hashOf(text)) : undefined;
   }
 
-  /** Why an entry that was found before is not good any more, or null. */
-  tokenFault(entry: TokenEntry): SentinelError | null {
+  /** Returns an error if a previously found token has since been revoked or has expired, otherwise null. */
+  validateToken(entry: TokenEntry): SentinelError | null {
     if (this.#table.tokens.get(entry.id) !== entry) {
       return new SentinelError("unauthenticated", `Token ${entry.name} was revoked`);
     }
     if (entry.expiresMs === null || this.#options.clock.nowMs() < entry.expiresMs) return null;
     const end = new Date(entry.expiresMs).toISOString();
-    return new SentinelError("unauthenticated", `Token ${entry.name} has expired at ${end}`);
+    return new SentinelError("unauthenticated", `Token ${entry.name} expired at ${end}`);
   }
 
-  /** Fails with `doubt`. */
+  /** Throws `notReadyError` if that is set. */
   userOf(name: string): UserEntry | undefined {
     if (this.#notReadyError !== null) throw this.#notReadyError;
     return this.#table.users.get(name);
   }
 
-  /** Another number when `rulesOf` may answer otherwise. */
+  /** Changes whenever the result of `rulesOf` may have changed. */
   get rulesVersion(): number {
     return this.#table.aclVersion;
   }
 
-  /** What the ACLs say of a user who calls from this address. */
+  /** Returns the ACLs that apply to a user who connects from `address`. */
   rulesOf(user: string, address: string): readonly (AclRule | Acl)[] {
     if (!this.#table.aclsEnforced) return RULES_WITHOUT_ACLS;
     return [...this.#table.aclsOf(principalOf(user)), ...this.#table.aclsOf(EVERY_USER)].filter(({ host }) =>
@@ -166,9 +166,9 @@ export class SecurityStore implements SecurityApi {
     );
   }
 
-  /** What quotas leave to a user, on this node; `clientId` is empty when the client does not name itself. */
-  allowanceOf(user: string, clientId: string): ClientQuota {
-    return this.#quotas.allowanceOf(user, clientId);
+  /** Returns a user's quota tracker on this node. `clientId` is empty if the client reports none. */
+  quotaFor(user: string, clientId: string): ClientQuota {
+    return this.#quotas.quotaFor(user, clientId);
   }
 
   // -- Changes ------------------------------------------------------------------------------------------------------
@@ -176,14 +176,17 @@ export class SecurityStore implements SecurityApi {
   createToken(
     { name, rules, expiresMs }: NewToken,
   ): Promise<{ readonly token: string; readonly description: TokenDescription }> {
-    return this.#change(async () => {
+    return this.#changeCredentials(async () => {
       assertName(name, "token", "invalid_parameter");
-      if (rules.length === 0) throw new SentinelError("invalid_parameter", "A token without rules may do nothing");
+      if (rules.length === 0) throw new SentinelError("invalid_parameter", "A token requires at least one rule");
       if (this.#table.tokens.size >= LIMITS.tokensMax) {
-        throw new SentinelError("overloaded", `There are ${LIMITS.tokensMax} tokens, which is the limit; revoke some`);
+        throw new SentinelError(
+          "overloaded",
+          `The limit of ${LIMITS.tokensMax} tokens has been reached. Revoke unused tokens`,
+        );
       }
-      const token = TOKEN_PREFIX + this.#randomText(TOKEN_BYTES);
-      const id = this.#randomText(TOKEN_ID_BYTES);
+      const token = TOKEN_PREFIX + this.#randomString(TOKEN_BYTES);
+      const id = this.#randomString(TOKEN_ID_BYTES);
       const createdMs = this.#options.clock.nowMs();
       await this.#append(tokenRecord({ id, name, hash: hashOf(token), rules, createdMs, expiresMs }));
       return { token, description: describeToken(this.#table.tokens.get(id)!) };
@@ -195,27 +198,32 @@ export class SecurityStore implements SecurityApi {
   }
 
   revokeToken(id: string): Promise<void> {
-    return this.#decide(async () => {
+    return this.#serialized(async () => {
       if (!this.#table.tokens.has(id)) {
-        throw new SentinelError("unknown_token", `There is no token with the id ${id.slice(0, 100)}`);
+        throw new SentinelError("unknown_token", `Token ${id.slice(0, 100)} does not exist`);
       }
       await this.#append({ type: "token", id, removed: true });
     });
   }
 
   setPasswords(user: string, passwords: readonly SaltedPassword[]): Promise<void> {
-    return this.#change(async () => {
+    return this.#changeCredentials(async () => {
       assertName(user, "user", "invalid_credential");
       if (user === ADMIN) {
-        throw new SentinelError("invalid_credential", `The password of ${ADMIN} comes from the secret file`);
+        throw new SentinelError(
+          "invalid_credential",
+          `Cannot set the password of ${ADMIN}: it comes from the secret file`,
+        );
       }
-      const known = this.#table.users.get(user);
-      if (known === undefined && this.#table.users.size >= LIMITS.usersMax) {
-        throw new SentinelError("overloaded", `There are ${LIMITS.usersMax} users, which is the limit`);
+      const existing = this.#table.users.get(user);
+      if (existing === undefined && this.#table.users.size >= LIMITS.usersMax) {
+        throw new SentinelError("overloaded", `The limit of ${LIMITS.usersMax} users has been reached`);
       }
-      const credentials = new Map(known?.credentials);
+      const credentials = new Map(existing?.credentials);
       for (const password of passwords) credentials.set(password.mechanism, credentialOf(password));
-      if (credentials.size === 0) throw new SentinelError("invalid_credential", "A user needs a password");
+      if (credentials.size === 0) {
+        throw new SentinelError("invalid_credential", "A user requires at least one password");
+      }
       await this.#append(userRecord({ name: user, credentials }));
     });
   }
@@ -226,18 +234,18 @@ export class SecurityStore implements SecurityApi {
         name,
         credentials: [...credentials].map(([mechanism, { iterations }]) => ({ mechanism, iterations })),
       }))
-      .sort((left, right) => (left.name < right.name ? -1 : 1));
+      .sort((remaining, right) => (remaining.name < right.name ? -1 : 1));
   }
 
   removePasswords(user: string, mechanism?: ScramMechanism): Promise<void> {
-    return this.#decide(async () => {
-      const known = this.#table.users.get(user);
-      if (known === undefined || (mechanism !== undefined && !known.credentials.has(mechanism))) {
+    return this.#serialized(async () => {
+      const existing = this.#table.users.get(user);
+      if (existing === undefined || (mechanism !== undefined && !existing.credentials.has(mechanism))) {
         const what = mechanism === undefined ? "" : ` with a password for ${mechanism}`;
         throw new SentinelError("unknown_user", `There is no user ${user.slice(0, 100)}${what}`);
       }
-      const left = [...known.credentials].filter(([each]) => mechanism !== undefined && each !== mechanism);
-      await this.#append(userRecord({ name: user, credentials: new Map(left) }));
+      const remaining = [...existing.credentials].filter(([each]) => mechanism !== undefined && each !== mechanism);
+      await this.#append(userRecord({ name: user, credentials: new Map(remaining) }));
     });
   }
 
@@ -246,13 +254,13 @@ export class SecurityStore implements SecurityApi {
   }
 
   acls(filter: AclFilter): AclListing {
-    if (!this.#options.asks) throw asksNobody();
+    if (!this.#options.isAuthRequired) throw securityDisabledError();
     const acls = [...this.#table.acls()].filter((acl) => matchesFilter(filter, acl));
     return { acls, aclsEnforced: this.#table.aclsEnforced };
   }
 
   createAcls(acls: readonly Acl[]): Promise<void> {
-    return this.#change(async () => {
+    return this.#changeCredentials(async () => {
       const added = acls.filter((acl) => !this.#table.hasAcl(acl));
       this.#ensureCapacityFor(added);
       if (added.length === 0) return;
@@ -263,7 +271,7 @@ export class SecurityStore implements SecurityApi {
   }
 
   deleteAcls(filters: readonly AclFilter[]): Promise<readonly (readonly Acl[])[]> {
-    return this.#change(async () => {
+    return this.#changeCredentials(async () => {
       const found = filters.map((filter) => this.acls(filter).acls);
       const removed = new Set(found.flat());
       if (removed.size > 0) await this.#append(...[...removed].map((acl) => ({ ...aclRecord(acl), removed: true })));
@@ -276,7 +284,7 @@ export class SecurityStore implements SecurityApi {
   }
 
   alterQuotas(changes: readonly QuotaChange[]): Promise<void> {
-    return this.#decide(async () => {
+    return this.#serialized(async () => {
       const changed = this.#quotas.after(changes).filter((quota) =>
         Object.keys(quota.limits).length > 0 || this.#quotas.of(quota) !== undefined
       );
@@ -284,7 +292,7 @@ export class SecurityStore implements SecurityApi {
       if (this.#quotas.size + added.length > LIMITS.quotasMax) {
         throw new SentinelError(
           "overloaded",
-          `There would be more than ${LIMITS.quotasMax} quotas, which is the limit`,
+          `The change would exceed the limit of ${LIMITS.quotasMax} quotas`,
         );
       }
       if (changed.length > 0) await this.#append(...changed.map(quotaRecord));
@@ -294,45 +302,45 @@ export class SecurityStore implements SecurityApi {
   #ensureCapacityFor(acls: readonly Acl[]): void {
     const { aclsMax, aclsPerUserMax } = LIMITS;
     if (this.#table.aclCount + acls.length > aclsMax) {
-      throw new SentinelError("overloaded", `There would be more than ${aclsMax} ACLs, which is the limit`);
+      throw new SentinelError("overloaded", `The change would exceed the limit of ${aclsMax} ACLs`);
     }
     const counts = new Map<string, number>();
     for (const { principal } of acls) {
       const count = (counts.get(principal) ?? this.#table.aclCountOf(principal)) + 1;
       counts.set(principal, count);
       if (count <= aclsPerUserMax) continue;
-      const detail = `${principal} would have more than ${aclsPerUserMax} ACLs, which is the limit; use prefixed ones`;
+      const detail = `${principal} would exceed the limit of ${aclsPerUserMax} ACLs per user. Use prefixed ACLs`;
       throw new SentinelError("overloaded", detail);
     }
   }
 
-  #change<Result>(work: () => Promise<Result>): Promise<Result> {
-    return this.#options.asks ? this.#decide(work) : Promise.reject(asksNobody());
+  #changeCredentials<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.#options.isAuthRequired ? this.#serialized(work) : Promise.reject(securityDisabledError());
   }
 
-  /** One change at a time, decided by all that is committed. */
-  #decide<Result>(change: () => Promise<Result>): Promise<Result> {
+  /** Runs one change at a time, after all committed metadata has been applied. */
+  #serialized<Result>(change: () => Promise<Result>): Promise<Result> {
     return this.#mutex.run(async () => {
       await this.#options.metadata.whenCurrent();
       return await change();
     });
   }
 
-  /** The log gives the records back to `apply`. */
+  /** The metadata log passes the records to `apply` once they are committed. */
   async #append(...records: readonly MetadataRecord[]): Promise<void> {
     await this.#options.metadata.append(records);
   }
 
-  #randomText(length: number): string {
+  #randomString(length: number): string {
     const bytes = new Uint8Array(length);
     this.#options.random.fill(bytes);
     return encodeBase64Url(bytes);
   }
 }
 
-function asksNobody(): SentinelError {
-  const detail = "This broker asks nobody for credentials, so that they would protect nothing: start it with " +
-    "--secret-file FILE; sentinel secret > FILE makes one";
+function securityDisabledError(): SentinelError {
+  const detail = "Authentication is disabled on this broker. To enable it, start the broker with " +
+    "--secret-file FILE. Create the file with: sentinel secret > FILE";
   return new SentinelError("security_disabled", detail);
 }
 
@@ -346,23 +354,26 @@ function describeToken({ id, name, rules, createdMs, expiresMs }: TokenEntry): T
 
 function assertName(name: string, what: string, code: "invalid_parameter" | "invalid_credential"): void {
   if (NAME.test(name) && name.length <= LIMITS.userNameCharsMax && name.isWellFormed()) return;
-  const detail = `The name of a ${what} has 1 to ${LIMITS.userNameCharsMax} characters in one line`;
+  const detail = `A ${what} name must be a single line of 1 to ${LIMITS.userNameCharsMax} characters`;
   throw new SentinelError(code, detail);
 }
 
 function credentialOf({ mechanism, iterations, salt, saltedPassword }: SaltedPassword): ScramCredential {
   const { scramIterationsMin: min, scramIterationsMax: max } = LIMITS;
   if (iterations < min || iterations > max) {
-    throw new SentinelError("invalid_credential", `${iterations} iterations are not between ${min} and ${max}`);
+    throw new SentinelError(
+      "invalid_credential",
+      `The iteration count must be between ${min} and ${max}, got ${iterations}`,
+    );
   }
   if (salt.length === 0 || salt.length > LIMITS.userNameCharsMax) {
-    const detail = `A salt has 1 to ${LIMITS.userNameCharsMax} bytes, not ${salt.length}`;
+    const detail = `The salt must have 1 to ${LIMITS.userNameCharsMax} bytes, got ${salt.length}`;
     throw new SentinelError("invalid_credential", detail);
   }
   if (saltedPassword.length !== HASH_BYTES[mechanism]) {
-    const detail = `A salted password for ${mechanism} has ${
+    const detail = `A salted password for ${mechanism} must have ${
       HASH_BYTES[mechanism]
-    } bytes, not ${saltedPassword.length}`;
+    } bytes, got ${saltedPassword.length}`;
     throw new SentinelError("invalid_credential", detail);
   }
   return { salt: salt.slice(), iterations, keys: [scramKeys(mechanism, saltedPassword)] };

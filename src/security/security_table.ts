@@ -1,4 +1,4 @@
-/** The users, their ACLs, and the tokens that the metadata log tells of: a pure machine, fed with one record after another. */
+/** Users, ACLs and tokens according to the metadata log. This is a deterministic state machine. */
 import { z } from "zod";
 import { type Acl, aclRulesSchema, aclSchema } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -52,7 +52,7 @@ export function tokenRecord({ id, name, hash, rules, createdMs, expiresMs }: Tok
   return { type: "token", id, name, hash, rules, createdMs, expiresMs };
 }
 
-/** Without credentials: the user is gone. */
+/** A user without credentials produces a record that removes the user. */
 export function userRecord({ name, credentials }: UserEntry): MetadataRecord {
   if (credentials.size === 0) return { type: "user", name, removed: true };
   return {
@@ -68,10 +68,10 @@ export function userRecord({ name, credentials }: UserEntry): MetadataRecord {
   };
 }
 
-/** In a snapshot without ACLs: there have been some. */
-const NO_ACL_IS_LEFT: MetadataRecord = { type: "acl", removed: true };
+/** Written to a snapshot that has no ACLs, to record that ACLs are still enforced. */
+const ACLS_ENFORCED_MARKER: MetadataRecord = { type: "acl", removed: true };
 
-/** An ACL has no id: it is what it says, and there is one of each. */
+/** An ACL has no id. It is identified by its fields, so there are no duplicates. */
 export function aclRecord(acl: Acl): MetadataRecord {
   return { type: "acl", ...acl };
 }
@@ -87,7 +87,7 @@ export class SecurityTable {
   readonly #tokens = new Map<string, TokenEntry>();
   readonly #tokensByHash = new Map<string, TokenEntry>();
   readonly #users = new Map<string, UserEntry>();
-  /** By principal, and there by what they say. */
+  /** Keyed by principal, then by `keyOf`. */
   readonly #acls = new Map<string, Map<string, Acl>>();
   #aclCount = 0;
   #aclVersion = 0;
@@ -105,17 +105,17 @@ export class SecurityTable {
     return this.#aclCount;
   }
 
-  /** Another number after each change of an ACL. */
+  /** Incremented on every ACL change. */
   get aclVersion(): number {
     return this.#aclVersion;
   }
 
-  /** Whether there has ever been an ACL: to take the last one back must not give everybody more. */
+  /** True once any ACL has existed. Deleting the last ACL must not grant users more access. */
   get aclsEnforced(): boolean {
     return this.#aclsEnforced;
   }
 
-  /** Users come in the order of their first ACL. */
+  /** Yields the ACLs grouped by principal, in the order of each principal's first ACL. */
   *acls(): IterableIterator<Acl> {
     for (const acls of this.#acls.values()) yield* acls.values();
   }
@@ -136,7 +136,7 @@ export class SecurityTable {
     return this.#tokensByHash.get(hash);
   }
 
-  /** Takes over a record of the metadata log; false: it is for others, too or only. */
+  /** Applies a metadata record. Returns false if other tables must also see the record. */
   apply(record: MetadataRecord): boolean {
     switch (record.type) {
       case "snapshot":
@@ -162,10 +162,10 @@ export class SecurityTable {
     }
   }
 
-  /** Everything that is, as records. */
+  /** Returns the records for a snapshot. */
   snapshot(): MetadataRecord[] {
     const acls = [...this.acls()].map(aclRecord);
-    if (acls.length === 0 && this.#aclsEnforced) acls.push(NO_ACL_IS_LEFT);
+    if (acls.length === 0 && this.#aclsEnforced) acls.push(ACLS_ENFORCED_MARKER);
     return [...[...this.#users.values()].map(userRecord), ...acls, ...[...this.#tokens.values()].map(tokenRecord)];
   }
 
@@ -181,17 +181,19 @@ export class SecurityTable {
     this.#tokensByHash.set(entry.hash, entry);
   }
 
-  #applyAcl({ removed, principal: named, host, permission, operation, resource, pattern, name }: MetadataRecord): void {
+  #applyAcl(
+    { removed, principal: rawPrincipal, host, permission, operation, resource, pattern, name }: MetadataRecord,
+  ): void {
     this.#aclsEnforced = true;
     this.#aclVersion += 1;
-    const principal = String(named);
-    const said = { principal, host, permission, operation, resource, pattern, name };
+    const principal = String(rawPrincipal);
+    const fields = { principal, host, permission, operation, resource, pattern, name };
     const acls = this.#acls.get(principal) ?? new Map<string, Acl>();
     const before = acls.size;
     if (removed === true) {
-      acls.delete(keyOf(said));
+      acls.delete(keyOf(fields));
     } else {
-      const acl = readMetadata(aclSchema, "acl", said);
+      const acl = readMetadata(aclSchema, "acl", fields);
       acls.set(keyOf(acl), acl);
     }
     this.#aclCount += acls.size - before;
@@ -212,9 +214,11 @@ export class SecurityTable {
   }
 }
 
-/** A record that cannot be read stops the start: without it, rights would be others than those that were given. */
-export function readMetadata<Schema extends z.ZodType>(schema: Schema, type: string, said: object): z.output<Schema> {
-  const parsed = schema.safeParse(said);
+/**
+ * Parses a record. Throws `storage_error` if it is invalid, because ignoring it would change the effective permissions.
+ */
+export function readMetadata<Schema extends z.ZodType>(schema: Schema, type: string, fields: object): z.output<Schema> {
+  const parsed = schema.safeParse(fields);
   if (parsed.success) return parsed.data;
   const where = parsed.error.issues[0]!.path.join(".");
   throw new SentinelError("storage_error", `A record of type ${type} in the metadata log has no valid ${where}`);

@@ -1,6 +1,6 @@
 /**
- * Users, their rights and quotas, and tokens: what a protocol may ask. Changes are durable when they resolve, and hold
- * from the next request on.
+ * The API for users, ACLs, quotas and tokens that protocol handlers call. A change is durable when its promise
+ * resolves, and applies from the next request on.
  */
 import type { Acl, AclFilter, AclRule, Operation, Resource } from "../base/acl_rule.ts";
 import type { TimestampMs } from "../base/ids.ts";
@@ -8,14 +8,14 @@ import type { Quota, QuotaChange } from "../base/quota.ts";
 import type { ScramMechanism } from "../sasl/scram.ts";
 import type { ClientQuota } from "./quotas.ts";
 
-/** A bearer token for HTTP and native frames; only its owner knows the token itself. */
+/** A bearer token for the HTTP and native protocols. The broker stores only a hash of the token itself. */
 export interface TokenDescription {
   readonly id: string;
-  /** For people; several tokens may have one name. */
+  /** A human-readable label, which need not be unique. */
   readonly name: string;
   readonly rules: readonly AclRule[];
   readonly createdMs: TimestampMs;
-  /** From then on it is refused; null: it has no end. */
+  /** The time from which the token is rejected, or null if it never expires. */
   readonly expiresMs: TimestampMs | null;
 }
 
@@ -30,7 +30,7 @@ export interface UserDescription {
   readonly credentials: readonly { readonly mechanism: ScramMechanism; readonly iterations: number }[];
 }
 
-/** A password as its owner hashed it, so that the broker never sees it. */
+/** A password that the client has already salted and hashed, so that the broker never sees the plaintext. */
 export interface SaltedPassword {
   readonly mechanism: ScramMechanism;
   readonly iterations: number;
@@ -40,39 +40,54 @@ export interface SaltedPassword {
 
 export interface AclListing {
   readonly acls: readonly Acl[];
-  /** Whether users may do only what ACLs allow. So it is since the first one was made, also when none is left. */
+  /**
+   * Whether users can do only what ACLs allow. True once the first ACL was created, even if all have since been
+   * deleted.
+   */
   readonly aclsEnforced: boolean;
 }
 
 export interface SecurityApi {
-  /** What the caller may do with one resource, of the operations that are asked about. */
+  /** Returns the subset of `operations` that the client may perform on a resource. */
   allowed(operations: readonly Operation[], resource: Resource, name: string): readonly Operation[];
 
-  /** `token` is told this once. `invalid_parameter`, `overloaded`, `security_disabled`. */
-  createToken(asked: NewToken): Promise<{ readonly token: string; readonly description: TokenDescription }>;
-  /** In the order in which they were made, those that have expired too. */
+  /**
+   * This is the only time that `token` is returned. Fails with `invalid_parameter`, `overloaded` or
+   * `security_disabled`.
+   */
+  createToken(request: NewToken): Promise<{ readonly token: string; readonly description: TokenDescription }>;
+  /** Returns all tokens in creation order, including expired ones. */
   tokens(): readonly TokenDescription[];
-  /** `unknown_token`. */
+  /** Fails with `unknown_token`. */
   revokeToken(id: string): Promise<void>;
 
-  /** Makes a user, or changes its credentials of these mechanisms. `invalid_credential`, `overloaded`, `security_disabled`. */
+  /**
+   * Creates a user, or replaces its credentials for the given mechanisms. Fails with `invalid_credential`, `overloaded`
+   * or `security_disabled`.
+   */
   setPasswords(user: string, passwords: readonly SaltedPassword[]): Promise<void>;
-  /** Sorted by name. The administrator is not among them: its password comes from the secret file. */
+  /** Returns the users sorted by name. Excludes the administrator, whose password comes from the secret file. */
   users(): readonly UserDescription[];
-  /** Removes one credential, and the user with its last one; without a mechanism all of them. `unknown_user`. */
+  /**
+   * Removes the credential for `mechanism`, or all credentials if it is omitted. Removing the last credential removes
+   * the user. Fails with `unknown_user`.
+   */
   removePasswords(user: string, mechanism?: ScramMechanism): Promise<void>;
 
-  /** The ACLs of users that the filter finds. `security_disabled`. */
+  /** Returns the user ACLs that match the filter. Throws `security_disabled`. */
   acls(filter: AclFilter): AclListing;
-  /** Makes all of these, or none; one that is there already stays. `overloaded`, `security_disabled`. */
+  /** Creates the ACLs atomically, skipping those that exist. Fails with `overloaded` or `security_disabled`. */
   createAcls(acls: readonly Acl[]): Promise<void>;
-  /** Removes what each filter finds, and says what that was. `security_disabled`. */
+  /** Deletes the ACLs that match each filter, and returns them per filter. Fails with `security_disabled`. */
   deleteAcls(filters: readonly AclFilter[]): Promise<readonly (readonly Acl[])[]>;
 
-  /** What quotas leave to the caller on this node. */
+  /** The client's quota tracker on this node. */
   readonly allowance: ClientQuota;
-  /** In the order in which they were made. Also without a secret: client ids and the user ANONYMOUS can have quotas. */
+  /**
+   * Returns all quotas in creation order. Works without a secret, because client ids and the user ANONYMOUS can have
+   * quotas.
+   */
   quotas(): readonly Quota[];
-  /** Makes all of these changes, or none. An entity that has no limit left has no quota. `overloaded`. */
+  /** Applies the changes atomically. An entity with no remaining limits loses its quota. Fails with `overloaded`. */
   alterQuotas(changes: readonly QuotaChange[]): Promise<void>;
 }

@@ -505,12 +505,12 @@ test("get exits with 1 for a missing key and reports the high watermark", async 
     errors: "key_not_found: no record with this key in t-1 up to offset 9\n",
   });
   broker.lookUp = () => {
-    throw new SentinelError("topic_not_compacted", "The topic t has no compact in its cleanup.policy");
+    throw new SentinelError("topic_not_compacted", "The topic t is not compacted");
   };
   const rejected = await run(["get", "t", "k"]);
   deepEqual([rejected.code, rejected.errors], [
     1,
-    "Failed to get: topic_not_compacted: The topic t has no compact in its cleanup.policy\n",
+    "Failed to get: topic_not_compacted: The topic t is not compacted\n",
   ]);
   await close();
 });

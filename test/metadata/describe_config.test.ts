@@ -13,7 +13,7 @@ const ADDRESSES = {
   advertised: { host: "broker.example", port: 19092 },
 };
 
-test("describeTopicConfig() tells each value, where it comes from, and what it would be without", () => {
+test("describeTopicConfig() reports each config's value, source and synonyms", () => {
   const entries = describeTopicConfig({ "retention.bytes": "5", "retention.ms": "7" }, DEFAULTS);
   const entry = (name: string) => entries.find((candidate) => candidate.name === name)!;
   assert.deepEqual(
@@ -34,12 +34,12 @@ test("describeTopicConfig() tells each value, where it comes from, and what it w
   );
   assert.deepEqual(entry("retention.ms").synonyms, [{ name: "retention.ms", value: "7", source: "topic" }]);
   assert.deepEqual([entry("segment.ms").source, entry("segment.ms").synonyms], ["default", []]);
-  // What the broker was started with is no default of Kafka's.
+  // A value from a startup option is not a Kafka default.
   assert.deepEqual([entry("durability").value, entry("durability").source], ["interval", "static-broker"]);
-  const usual = describeTopicConfig({}, { ...DEFAULTS, durability: "fsync" }).find(({ name }) =>
+  const builtIn = describeTopicConfig({}, { ...DEFAULTS, durability: "fsync" }).find(({ name }) =>
     name === "durability"
   )!;
-  assert.deepEqual([usual.value, usual.source], ["fsync", "default"]);
+  assert.deepEqual([builtIn.value, builtIn.source], ["fsync", "default"]);
   assert.deepEqual([entry("preallocate").isReadOnly, entry("preallocate").source], [false, "default"]);
 });
 
@@ -63,7 +63,7 @@ test("describeBrokerConfig() reports startup settings, and marks all but the dyn
   assert.deepEqual(writable, [...DYNAMIC_BROKER_CONFIGS.keys()]);
   for (const entry of entries) {
     assert.ok(entry.documentation.length > 10, entry.name);
-    // The value is what its first source says.
+    // The effective value is that of the first synonym.
     assert.equal(entry.synonyms[0]?.value ?? null, entry.value, entry.name);
   }
   const before = describeBrokerConfig(SETTINGS, { listens: null, advertised: null });
@@ -73,7 +73,7 @@ test("describeBrokerConfig() reports startup settings, and marks all but the dyn
   );
 });
 
-test("a topic's defaults are what the broker's settings say", () => {
+test("describeTopicConfig() reports the same defaults as the corresponding broker configs", () => {
   const broker = new Map(describeBrokerConfig(SETTINGS, ADDRESSES).map(({ name, value }) => [name, value]));
   for (const { name, value, synonyms } of describeTopicConfig({}, { ...DEFAULTS, durability: "fsync" })) {
     for (const synonym of synonyms) {

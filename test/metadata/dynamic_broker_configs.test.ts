@@ -24,7 +24,7 @@ test("a broker config record is a no-op token removal for a node that does not k
   equal(configs.apply({ type: "token", id: "broker-config", removed: true }), false);
 });
 
-test("a broker config that commits while a topic is being expanded leaves no log open twice", async () => {
+test("alterBrokerConfig() during a topic expansion does not open a log twice", async () => {
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   await broker.createTopic("orders", { partitions: 1 });
   const isPrepared = Promise.withResolvers<void>();

@@ -18,7 +18,7 @@ function metadataPartition(log: PartitionLog): LocalReplica {
   return new LocalReplica(log, options);
 }
 
-deepTest("a snapshot of many topics with long settings can be read again", async () => {
+deepTest("MetadataLog reads back a snapshot of many topics with long configs", async () => {
   const disk = memoryDisk();
   const metadata = new MetadataLog(metadataPartition(await newLog(disk, METADATA_LOG_SETTINGS)), new ManualClock());
   await metadata.follow(() => {});
@@ -41,44 +41,47 @@ deepTest("a snapshot of many topics with long settings can be read again", async
   assert.equal(records, 60_001);
 });
 
-deepTest("a kill in each part of a snapshot of very many topics, and in the trim behind it, loses none", async () => {
-  const count = bySize(0, 25_000, LIMITS.topicsMax);
-  const disk = new FaultyDisk();
-  const metadata = new MetadataLog(metadataPartition(await newLog(disk, METADATA_LOG_SETTINGS)), new ManualClock());
-  await metadata.follow(() => {});
-  const topics = Array.from({ length: count }, (_, at) => (
-    { type: "topic", name: `topic-${at}`, id: String(at).padStart(22, "A"), partitions: 1, config: {} }
-  ));
-  await metadata.append([topics[0]!]);
-  await metadata.snapshot(topics);
-  await metadata.append([{ type: "delete", id: topics.pop()!.id }]);
-  const kills: FaultyDisk[] = [];
-  let [parts, from] = [0, 0];
-  disk.before = ({ operation, path }) => {
-    if (operation === "write" && path.endsWith(".log")) from = disk.bytesOf(path).length;
-  };
-  disk.after = ({ operation, path }) => {
-    if (operation === "remove" || (operation === "sync" && path.endsWith("point"))) kills.push(disk.crash("kill"));
-    if (operation !== "write" || !path.endsWith(".log")) return;
-    // One write may have several parts: it ends inside each of them.
-    const bytes = disk.bytesOf(path);
-    for (let at = from; at < bytes.length; at += 12 + new DataView(bytes.buffer).getInt32(at + 8), parts++) {
-      kills.push(disk.crash("kill"));
-      kills.at(-1)!.put(path, bytes.slice(0, at + 100));
+deepTest(
+  "MetadataLog loses no topic when killed during any part of a large snapshot or the trim after it",
+  async () => {
+    const count = bySize(0, 25_000, LIMITS.topicsMax);
+    const disk = new FaultyDisk();
+    const metadata = new MetadataLog(metadataPartition(await newLog(disk, METADATA_LOG_SETTINGS)), new ManualClock());
+    await metadata.follow(() => {});
+    const topics = Array.from({ length: count }, (_, at) => (
+      { type: "topic", name: `topic-${at}`, id: String(at).padStart(22, "A"), partitions: 1, config: {} }
+    ));
+    await metadata.append([topics[0]!]);
+    await metadata.snapshot(topics);
+    await metadata.append([{ type: "delete", id: topics.pop()!.id }]);
+    const kills: FaultyDisk[] = [];
+    let [parts, from] = [0, 0];
+    disk.before = ({ operation, path }) => {
+      if (operation === "write" && path.endsWith(".log")) from = disk.bytesOf(path).length;
+    };
+    disk.after = ({ operation, path }) => {
+      if (operation === "remove" || (operation === "sync" && path.endsWith("point"))) kills.push(disk.crash("kill"));
+      if (operation !== "write" || !path.endsWith(".log")) return;
+      // One write can contain several parts, so simulate a torn write inside each of them.
+      const bytes = disk.bytesOf(path);
+      for (let at = from; at < bytes.length; at += 12 + new DataView(bytes.buffer).getInt32(at + 8), parts++) {
+        kills.push(disk.crash("kill"));
+        kills.at(-1)!.put(path, bytes.slice(0, at + 100));
+      }
+    };
+    await metadata.snapshot(topics);
+    assert.ok(parts >= 3 && kills.length > parts, `${parts} parts`);
+    for (const found of kills) {
+      const table = new TopicTable();
+      const { log } = await openLog(found, METADATA_LOG_SETTINGS);
+      const reopened = new MetadataLog(metadataPartition(log), new ManualClock());
+      await reopened.follow((records) => records.forEach((record) => table.apply(record)));
+      assert.equal(table.size, count - 1);
     }
-  };
-  await metadata.snapshot(topics);
-  assert.ok(parts >= 3 && kills.length > parts, `${parts} parts`);
-  for (const found of kills) {
-    const table = new TopicTable();
-    const { log } = await openLog(found, METADATA_LOG_SETTINGS);
-    const again = new MetadataLog(metadataPartition(log), new ManualClock());
-    await again.follow((records) => records.forEach((record) => table.apply(record)));
-    assert.equal(table.size, count - 1);
-  }
-});
+  },
+);
 
-test("a snapshot that a crash has ended in the middle does not count", async () => {
+test("MetadataLog ignores a snapshot that a crash interrupted", async () => {
   const disk = memoryDisk();
   const partition = metadataPartition(await newLog(disk, METADATA_LOG_SETTINGS));
   const metadata = new MetadataLog(partition, new ManualClock());
@@ -93,7 +96,7 @@ test("a snapshot that a crash has ended in the middle does not count", async () 
   assert.deepEqual(names, ["old", "new"]);
 });
 
-test("a node that has not read what was trimmed passes over all that comes before the next snapshot", async () => {
+test("MetadataLog skips to the next snapshot if records were trimmed before it read them", async () => {
   const partition = metadataPartition(await newLog(memoryDisk(), METADATA_LOG_SETTINGS));
   const writer = new MetadataLog(partition, new ManualClock());
   await writer.follow(() => {});
@@ -110,14 +113,14 @@ test("a node that has not read what was trimmed passes over all that comes befor
   assert.equal(reader.appliedOffset, partition.endOffset);
 });
 
-test("a controller decides when it has applied all that is committed", async () => {
+test("MetadataLog.whenCurrent() waits until all committed records are applied", async () => {
   const partition = metadataPartition(await newLog(memoryDisk(), METADATA_LOG_SETTINGS));
   const writer = new MetadataLog(partition, new ManualClock());
   await writer.follow(() => {});
   const names: unknown[] = [];
   const reader = new MetadataLog(partition, new ManualClock());
   await reader.follow((records) => void names.push(...records.map(({ name }) => name)));
-  // What is no longer in memory comes from the disk, later.
+  // Make reads asynchronous, as they are for records that are no longer cached.
   const read = partition.read.bind(partition);
   partition.read = async (from, maxBytes) => await read(from, maxBytes);
   await writer.append([{ type: "topic", name: "one" }]);
@@ -126,19 +129,19 @@ test("a controller decides when it has applied all that is committed", async () 
   assert.deepEqual(names, ["one", "two"]);
 });
 
-test("a log that has become long is replaced by a snapshot, after which no change is lost", async () => {
+test("MetadataLog replaces a long log with a snapshot and loses no later change", async () => {
   const partition = metadataPartition(await newLog(memoryDisk(), METADATA_LOG_SETTINGS));
   const metadata = new MetadataLog(partition, new ManualClock());
   const names: unknown[] = [];
   await metadata.follow((records) => void names.push(...records.map(({ name }) => name)));
-  metadata.keepShort({ size: 1, records: () => [{ type: "topic", name: names.at(-1) }] });
+  metadata.enableSnapshots({ size: 1, records: () => [{ type: "topic", name: names.at(-1) }] });
   const many = Array.from({ length: LIMITS.metadataRecordsBeforeSnapshot }, () => ({ type: "topic", name: "old" }));
   await metadata.append(many);
   assert.equal(partition.startOffset, 0);
   await Promise.all(["one", "two"].map((name) => metadata.append([{ type: "topic", name }])));
   const trimmed = new Promise<void>((resolve) => {
-    const look = (): void => partition.startOffset > 0 ? resolve() : void setTimeout(look, 1);
-    look();
+    const poll = (): void => partition.startOffset > 0 ? resolve() : void setTimeout(poll, 1);
+    poll();
   });
   await trimmed;
   await metadata.append([{ type: "topic", name: "three" }]);
@@ -147,5 +150,5 @@ test("a log that has become long is replaced by a snapshot, after which no chang
     void read.push(...records.map(({ type, name }) => name ?? type))
   );
   assert.deepEqual(read, ["snapshot", "two", "three"]);
-  assert.deepEqual(names.slice(many.length), ["one", "two", "three"], "the writer applies nothing twice");
+  assert.deepEqual(names.slice(many.length), ["one", "two", "three"], "the writer must not apply a record twice");
 });

@@ -7,7 +7,7 @@ import { SeededRandom } from "../seeded_random.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { openBroker } from "../broker/broker_fixture.ts";
 
-/** A metadata log on several nodes: `append` is on that of the controller, who may be behind until it asks to be current. */
+/** A metadata log shared by several nodes. A node applies the records only when it appends or calls `whenCurrent`. */
 class SharedLog {
   readonly #records: MetadataRecord[] = [];
   #readers: { readonly ids: ProducerIdAllocator; next: number }[] = [];
@@ -30,23 +30,23 @@ class SharedLog {
   }
 }
 
-test("a producer id is given once, also by calls at once, over restarts and crashes", async () => {
+test("allocateProducerId() never repeats an id across concurrent calls, restarts and crashes", async () => {
   let disk = new FaultyDisk();
   const random = new SeededRandom(1);
-  const given = new Set<bigint>();
+  const issued = new Set<bigint>();
   let count = 0;
   for (let round = 0; round < 12; round++) {
     const opened = await openBroker({}, disk);
     const ids = Array.from({ length: 1 + random.below(1_500) }, () => opened.broker.allocateProducerId());
-    for (const id of await Promise.all(ids)) given.add(id);
+    for (const id of await Promise.all(ids)) issued.add(id);
     count += ids.length;
     if (round % 2 === 0) await opened.broker.close();
     else disk = disk.crash(random.pick(["kill", "lost", "some"] as const), random);
   }
-  equal(given.size, count);
+  equal(issued.size, count);
 });
 
-test("a snapshot of the metadata log keeps what was reserved", () => {
+test("ProducerIdAllocator restores its reservation from a snapshot", () => {
   const [first, second] = [new SharedLog().open(0), new SharedLog().open(0)];
   equal(first.snapshot().length, 0);
   first.apply({ type: "producer_ids", reserved: 3_000 });
@@ -55,7 +55,7 @@ test("a snapshot of the metadata log keeps what was reserved", () => {
   return second.next().then((id) => equal(id, 3_000n));
 });
 
-test("an id is given only when its block is reserved for good", async () => {
+test("allocateProducerId() fails unless the block reservation is durable", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   const { before } = disk;
@@ -67,32 +67,32 @@ test("an id is given only when its block is reserved for good", async () => {
   ok(await broker.allocateProducerId() >= 0n);
 });
 
-test("a broker that has lost its data gives no id that the old one gave", async () => {
+test("ProducerIdAllocator does not reuse ids after the broker has lost its data", async () => {
   const old = new SharedLog().open(1_000);
-  const given = new Set<bigint>();
-  for (let count = 0; count < 2_500; count++) given.add(await old.next());
+  const issued = new Set<bigint>();
+  for (let count = 0; count < 2_500; count++) issued.add(await old.next());
   const fresh = new SharedLog().open(1_010);
-  for (let count = 0; count < 2_500; count++) given.add(await fresh.next());
-  equal(given.size, 5_000);
+  for (let count = 0; count < 2_500; count++) issued.add(await fresh.next());
+  equal(issued.size, 5_000);
 });
 
-test("controllers in turn give different ids", async () => {
+test("ProducerIdAllocator issues distinct ids across controller changes", async () => {
   const log = new SharedLog();
   const controllers = [log.open(0), log.open(0), log.open(0)];
-  const given = new Set<bigint>();
-  for (let count = 0; count < 7_500; count++) given.add(await controllers[Math.floor(count / 700) % 3]!.next());
-  equal(given.size, 7_500);
+  const issued = new Set<bigint>();
+  for (let count = 0; count < 7_500; count++) issued.add(await controllers[Math.floor(count / 700) % 3]!.next());
+  equal(issued.size, 7_500);
 });
 
-test("a damaged reservation is told", () => {
+test("ProducerIdAllocator rejects an invalid reservation record with storage_error", () => {
   for (const reserved of [-1, 1.5, "1000", null, Number.MAX_VALUE]) {
     const ids = new SharedLog().open(0);
-    let told = false;
+    let isRejected = false;
     try {
       ids.apply({ type: "producer_ids", reserved });
     } catch (thrown) {
-      told = (thrown as { code?: string }).code === "storage_error";
+      isRejected = (thrown as { code?: string }).code === "storage_error";
     }
-    ok(told, String(reserved));
+    ok(isRejected, String(reserved));
   }
 });

@@ -172,7 +172,7 @@ test("a corrupt or missing LSM store takes only its own partitions offline, and 
   for (const name of await missing.list("/data/tree")) await missing.remove(`/data/tree/${name}`);
   const removed = missing.crash("kill");
   await removed.remove("/data/tree");
-  const cases = [[corrupt, /MANIFEST/], [missing, /has nothing of tree-0/], [
+  const cases = [[corrupt, /MANIFEST/], [missing, /Cannot open tree-0: the LSM store has no such partition/], [
     removed,
     /Cannot open tree-0: the LSM store is missing/,
   ]] as const;

@@ -8,15 +8,15 @@ import {
   type ConfigChange,
   describedSettings,
   normalizeTopicConfig,
-  topicSettingFault,
+  validateTopicSetting,
 } from "../../src/metadata/topic_config.ts";
 import { type ConfigDefinition, TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
 
 const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
-const fault = (name: string, value: string) => topicSettingFault(name, value, DEFAULTS);
+const validate = (name: string, value: string) => validateTopicSetting(name, value, DEFAULTS);
 const LONG_MAX = "9223372036854775807";
 
-test("each integer setting is taken at its bounds and refused beside them, in Kafka's words", () => {
+test("validateTopicSetting() accepts integers at their limits and rejects those beyond, with Kafka's messages", () => {
   const bounds: readonly (readonly [string, string, string, string, string])[] = [
     ["index.interval.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
     ["max.message.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
@@ -29,37 +29,37 @@ test("each integer setting is taken at its bounds and refused beside them, in Ka
     ["segment.ms", "1", LONG_MAX, "Value must be at least 1", "Not a number of type LONG"],
   ];
   for (const [name, min, max, below, above] of bounds) {
-    assert.equal(fault(name, min), null, name);
-    assert.equal(fault(name, max), null, name);
+    assert.equal(validate(name, min), null, name);
+    assert.equal(validate(name, max), null, name);
     const [tooSmall, tooLarge] = [String(BigInt(min) - 1n), String(BigInt(max) + 1n)];
-    assert.equal(fault(name, tooSmall), `Invalid value ${tooSmall} for configuration ${name}: ${below}`);
-    assert.equal(fault(name, tooLarge), `Invalid value ${tooLarge} for configuration ${name}: ${above}`);
+    assert.equal(validate(name, tooSmall), `Invalid value ${tooSmall} for configuration ${name}: ${below}`);
+    assert.equal(validate(name, tooLarge), `Invalid value ${tooLarge} for configuration ${name}: ${above}`);
   }
 });
 
-test("numbers are read as Java reads them, and written in one way", () => {
+test("normalizeTopicConfig() parses numbers as Java does and stores them in canonical form", () => {
   for (const value of ["5", " 5 ", "+5", "005", "\t5\n"]) {
     assert.deepEqual(normalizeTopicConfig({ "retention.ms": value }, DEFAULTS), { "retention.ms": "5" }, value);
   }
   assert.deepEqual(normalizeTopicConfig({ "retention.ms": "-0" }, DEFAULTS), { "retention.ms": "0" });
   for (const value of ["", " ", "five", "1.5", "1e3", "0x5", "5 5", "--5", "+-5", "9".repeat(41), "\u0665"]) {
-    const words = `Invalid value ${value} for configuration retention.ms: Not a number of type LONG`;
-    assert.equal(fault("retention.ms", value), words);
+    const message = `Invalid value ${value} for configuration retention.ms: Not a number of type LONG`;
+    assert.equal(validate("retention.ms", value), message);
   }
 });
 
-test("an unknown setting, a wrong word and an invalid list are refused", () => {
+test("validateTopicSetting() rejects unknown names and invalid choices", () => {
   for (const name of ["no.such", "", "__proto__", "constructor", "message.format.version"]) {
-    assert.equal(fault(name, "1"), `Unknown topic config name: ${name}`);
+    assert.equal(validate(name, "1"), `Unknown topic config name: ${name}`);
   }
   assert.equal(
-    fault("message.timestamp.type", "x"),
+    validate("message.timestamp.type", "x"),
     "Invalid value x for configuration message.timestamp.type: String must be one of: CreateTime, LogAppendTime",
   );
-  assert.equal(fault("message.timestamp.type", "LogAppendTime"), null);
+  assert.equal(validate("message.timestamp.type", "LogAppendTime"), null);
 });
 
-test("settings that MirrorMaker, Terraform and Kafka Streams copy are accepted, kept and described", () => {
+test("normalizeTopicConfig() accepts the no-effect configs that MirrorMaker, Terraform and Kafka Streams copy", () => {
   const copied = {
     "compression.lz4.level": "12",
     "file.delete.delay.ms": "1000",
@@ -75,24 +75,24 @@ test("settings that MirrorMaker, Terraform and Kafka Streams copy are accepted, 
     "unclean.leader.election.enable": "true",
   };
   assert.deepEqual(normalizeTopicConfig(copied, DEFAULTS), copied);
-  const kept = Object.entries<ConfigDefinition>(TOPIC_SETTINGS).filter(([, row]) => row.isKept);
-  assert.deepEqual(Object.keys(copied), kept.map(([name]) => name));
+  const ignored = Object.entries<ConfigDefinition>(TOPIC_SETTINGS).filter(([, definition]) => definition.isIgnored);
+  assert.deepEqual(Object.keys(copied), ignored.map(([name]) => name));
   const documented = readFileSync(new URL("../../docs/kafka.md", import.meta.url), "utf8");
   for (const name of Object.keys(copied)) {
-    assert.ok(documented.includes(`\`${name}\``), `docs/kafka.md says why ${name}`);
+    assert.ok(documented.includes(`\`${name}\``), `docs/kafka.md must explain why ${name} has no effect`);
   }
 });
 
-test("another tier is refused, in Kafka's words", () => {
-  assert.equal(fault("remote.storage.enable", "false"), null);
+test("validateTopicSetting() rejects remote.storage.enable=true without a bucket, with Kafka's message", () => {
+  assert.equal(validate("remote.storage.enable", "false"), null);
   assert.equal(
-    fault("remote.storage.enable", "true"),
+    validate("remote.storage.enable", "true"),
     "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
   );
 });
 
-test("flush.messages and flush.ms are refused where nothing is synced before an acknowledgement", () => {
-  const refused = (config: Readonly<Record<string, string>>, durability: "fsync" | "interval" | "os"): string[] => {
+test("normalizeTopicConfig() rejects flush.messages and flush.ms unless durability is fsync", () => {
+  const rejected = (config: Readonly<Record<string, string>>, durability: "fsync" | "interval" | "os"): string[] => {
     try {
       normalizeTopicConfig(config, { ...DEFAULTS, durability });
       return [];
@@ -102,42 +102,42 @@ test("flush.messages and flush.ms are refused where nothing is synced before an 
     }
   };
   const both = { "flush.messages": "1", "flush.ms": "5" };
-  assert.deepEqual(refused(both, "fsync"), []);
-  assert.deepEqual(refused(both, "os"), ["/config/flush.messages", "/config/flush.ms"]);
-  assert.deepEqual(refused({ ...both, durability: "fsync" }, "interval"), []);
-  assert.deepEqual(refused({ "flush.ms": "5", "durability": "interval" }, "fsync"), ["/config/flush.ms"]);
-  assert.deepEqual(refused({ "flush.messages": LONG_MAX }, "os"), [], "the default asks for nothing");
+  assert.deepEqual(rejected(both, "fsync"), []);
+  assert.deepEqual(rejected(both, "os"), ["/config/flush.messages", "/config/flush.ms"]);
+  assert.deepEqual(rejected({ ...both, durability: "fsync" }, "interval"), []);
+  assert.deepEqual(rejected({ "flush.ms": "5", "durability": "interval" }, "fsync"), ["/config/flush.ms"]);
+  assert.deepEqual(rejected({ "flush.messages": LONG_MAX }, "os"), [], "the default value requests no fsync");
 });
 
-test("booleans and throttled replicas are read as Kafka reads them", () => {
-  for (const value of ["true", "false", " TRUE ", "False"]) assert.equal(fault("preallocate", value), null, value);
+test("validateTopicSetting() parses booleans and throttled replica lists as Kafka does", () => {
+  for (const value of ["true", "false", " TRUE ", "False"]) assert.equal(validate("preallocate", value), null, value);
   for (const value of ["", "1", "yes", "true,false"]) {
-    const words = `Invalid value ${value} for configuration preallocate: Expected value to be either true or false`;
-    assert.equal(fault("preallocate", value), words);
+    const message = `Invalid value ${value} for configuration preallocate: Expected value to be either true or false`;
+    assert.equal(validate("preallocate", value), message);
   }
   const throttled = "leader.replication.throttled.replicas";
-  for (const value of ["", "*", "0:1", "0:1, 1:2"]) assert.equal(fault(throttled, value), null, value);
+  for (const value of ["", "*", "0:1", "0:1, 1:2"]) assert.equal(validate(throttled, value), null, value);
   for (const value of ["1", "0:1,", "0:1;1:1", "*,0:1", "a:b"]) {
     assert.match(
-      fault(throttled, value)!,
+      validate(throttled, value)!,
       /^Invalid value \[.*\] for .* must be the literal '\*' or a list of replicas/,
       value,
     );
   }
 });
 
-test("describedSettings() lists every setting once, sorted, documented, with a default that is allowed", () => {
-  const rows = describedSettings(DEFAULTS);
-  const names = rows.map(({ name }) => name);
+test("describedSettings() lists every config once, sorted, with documentation and a valid default", () => {
+  const definitions = describedSettings(DEFAULTS);
+  const names = definitions.map(({ name }) => name);
   assert.deepEqual(names, [...new Set(names)].sort());
-  for (const row of rows) {
-    assert.ok(row.documentation.length > 10, row.name);
-    assert.equal(fault(row.name, row.default), null, row.name);
+  for (const definition of definitions) {
+    assert.ok(definition.documentation.length > 10, definition.name);
+    assert.equal(validate(definition.name, definition.default), null, definition.name);
   }
-  assert.equal(rows.find(({ name }) => name === "durability")!.default, "fsync");
-  assert.equal(rows.find(({ name }) => name === "cleanup.policy")!.type, "list");
-  assert.equal(rows.find(({ name }) => name === "segment.bytes")!.type, "int");
-  assert.equal(rows.find(({ name }) => name === "segment.ms")!.type, "long");
+  assert.equal(definitions.find(({ name }) => name === "durability")!.default, "fsync");
+  assert.equal(definitions.find(({ name }) => name === "cleanup.policy")!.type, "list");
+  assert.equal(definitions.find(({ name }) => name === "segment.bytes")!.type, "int");
+  assert.equal(definitions.find(({ name }) => name === "segment.ms")!.type, "long");
 });
 
 const changed = (
@@ -146,7 +146,7 @@ const changed = (
   replacesAll = false,
 ): Readonly<Record<string, string>> => changedConfig(current, { changes, replacesAll }, DEFAULTS);
 
-test("changedConfig() sets, deletes, keeps what is not named, or replaces all", () => {
+test("changedConfig() sets and deletes configs, and keeps or replaces the unlisted ones", () => {
   const current = { "retention.ms": "1", "segment.ms": "2" };
   assert.deepEqual(changed(current, { "retention.ms": "5" }), { "retention.ms": "5", "segment.ms": "2" });
   assert.deepEqual(changed(current, { "retention.ms": null, "no.such": null }), { "segment.ms": "2" });
@@ -155,7 +155,7 @@ test("changedConfig() sets, deletes, keeps what is not named, or replaces all", 
   assert.deepEqual(changed(current, {}), current);
 });
 
-test("changedConfig() adds to a list and takes from it, and from nothing else", () => {
+test("changedConfig() appends to and subtracts from list configs only", () => {
   const policy = (current: Record<string, string>, change: ConfigChange) =>
     changed(current, { "cleanup.policy": change })["cleanup.policy"];
   assert.equal(policy({}, { append: "compact" }), "delete,compact");

@@ -2,13 +2,13 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import { TestCluster } from "../cluster/cluster_fixture.ts";
-import { httpFace } from "../cluster/http_fixture.ts";
+import { httpApi } from "../cluster/http_fixture.ts";
 import { deepTest } from "../test_size.ts";
 
 /** Returns the values of all samples that start with `name`, from all running nodes. */
 async function samples({ brokers }: TestCluster, name: string): Promise<number[]> {
   const texts = await Promise.all(
-    brokers.map(async (each) => await (await httpFace(each).call("GET", "/metrics")).text()),
+    brokers.map(async (each) => await (await httpApi(each).call("GET", "/metrics")).text()),
   );
   return texts.join("").split("\n").filter((line) => line.startsWith(name)).map((line) => Number(line.split(" ")[1]));
 }
@@ -29,7 +29,7 @@ deepTest(
     await cluster.stopNode(3);
     await untilSum(cluster, "sentinel_raft_under_replicated_partitions", isAll);
     deepEqual(await samples(cluster, "sentinel_nodes_down"), [1, 1]);
-    await httpFace(cluster.broker(1)).json("POST", "/v1/topics/orders/records", Array(100).fill({ value: 1 }));
+    await httpApi(cluster.broker(1)).json("POST", "/v1/topics/orders/records", Array(100).fill({ value: 1 }));
     ok(cluster.brokers.some((broker) => broker.nodeStats().produceStages.replicate.count === 1));
     await untilSum(cluster, 'sentinel_raft_follower_lag{follower="3"}', (lag) => lag >= 100);
     await cluster.startNode(3);
@@ -45,7 +45,7 @@ deepTest(
   async () => {
     await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
     await cluster.controller.createTopic("orders", { assignment: [[1], [2], [3]] });
-    const { json } = httpFace(cluster.controller);
+    const { json } = httpApi(cluster.controller);
     for (const partition of [0, 1, 2]) {
       await json("POST", "/v1/topics/orders/records", Array(5).fill({ value: 1, partition }));
       await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: 1 }] });
@@ -59,7 +59,7 @@ deepTest(
 deepTest("group lag stays at zero after a leader election", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   await cluster.controller.createTopic("orders", { assignment: [[3, 2, 1]] });
-  const { json } = httpFace(cluster.controller);
+  const { json } = httpApi(cluster.controller);
   const { offsets: [[partition, offset]] } = await json("POST", "/v1/topics/orders/records", { value: 1 });
   await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: offset + 1 }] });
   const { leader, epoch } = (await json("GET", "/v1/topics/orders")).partitions[0];

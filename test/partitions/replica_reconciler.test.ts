@@ -1,4 +1,7 @@
-/** Fears: one topic's files hold up everything else; a start removes what it should keep, or keeps what was deleted. */
+/**
+ * Verifies that one topic's file operations do not block other topics, and that startup removes exactly the files of
+ * deleted topics.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DISK_WORKERS } from "../../src/base/async.ts";
@@ -8,35 +11,35 @@ import { bySize } from "../test_size.ts";
 import { IN_DIRECTORIES, openBroker, produce, values } from "../broker/broker_fixture.ts";
 
 const LOG = "/data/orders-0/00000000000000000000.log";
-const ALWAYS_THERE = [".lock", "__cluster_metadata-0", "meta.properties", "node-state", "node-state.tmp"];
+const BASE_ENTRIES = [".lock", "__cluster_metadata-0", "meta.properties", "node-state", "node-state.tmp"];
 
 async function othersIn(disk: FaultyDisk): Promise<string[]> {
-  return (await disk.list("/data")).filter((name) => !ALWAYS_THERE.includes(name));
+  return (await disk.list("/data")).filter((name) => !BASE_ENTRIES.includes(name));
 }
 
-/** The disk of a broker that has stored one record and stopped. */
+/** Returns the disk of a broker that stored one record and shut down. */
 async function stoppedDisk(): Promise<FaultyDisk> {
   await using opened = await openBroker(IN_DIRECTORIES);
   await produce(opened.broker, "orders", "one");
   return opened.disk;
 }
 
-test("while 4,000 partitions are made, other topics come and go, and a stop waits only for those in hand", async () => {
+test("ReplicaReconciler blocks neither other topics nor shutdown while creating 4,000 partitions", async () => {
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   const large = assert.rejects(broker.createTopic("large", { partitions: 4_000 }), { code: "shutting_down" });
   await produce(broker, "small", "one");
   await broker.deleteTopic("small");
-  const made = disk.count("make directory");
-  assert.ok(made > DISK_WORKERS && made < 400, `${made} were made first`);
+  const created = disk.count("make directory");
+  assert.ok(created > DISK_WORKERS && created < 400, `${created} directories were created first`);
   await broker.close();
   await large;
-  assert.ok(disk.count("make directory") <= made + DISK_WORKERS);
+  assert.ok(disk.count("make directory") <= created + DISK_WORKERS);
   assert.equal(disk.openFiles, 0);
-  await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual([again.report.setAside, await othersIn(disk)], [[], []]);
+  await using reopened = await openBroker(IN_DIRECTORIES, disk);
+  assert.deepEqual([reopened.report.setAside, await othersIn(disk)], [[], []]);
 });
 
-test("topics that were deleted cost a start nothing", async () => {
+test("ReplicaReconciler does no startup work for deleted topics", async () => {
   const effectsOfStart = async (deleted: number): Promise<number> => {
     const { broker, disk } = await openBroker(IN_DIRECTORIES);
     for (let at = 0; at < deleted; at++) await broker.deleteTopic((await broker.createTopic(`gone${at}`)).name);
@@ -48,7 +51,7 @@ test("topics that were deleted cost a start nothing", async () => {
   assert.equal(await effectsOfStart(10), await effectsOfStart(1));
 });
 
-test("a power loss between files, record and row leaves a whole topic or nothing of it", async () => {
+test("ReplicaReconciler leaves a complete topic or none after a power loss between files, record and row", async () => {
   const random = new SeededRandom(1);
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
@@ -58,18 +61,18 @@ test("a power loss between files, record and row leaves a whole topic or nothing
       if (random.below(bySize(12, 1)) === 0) crashes.push(disk.crash(mode, random));
     }
   };
-  // Its name is near to those of directories that are being removed.
+  // The name resembles those of directories that are being removed.
   await broker.createTopic(".deleted-x", { partitions: 2 });
   await produce(broker, ".deleted-x", "one", 1);
   await broker.deleteTopic(".deleted-x");
   for (const found of crashes) {
-    await using again = await openBroker(IN_DIRECTORIES, found);
-    const wanted = again.broker.topicNames().flatMap((name) => [`${name}-0`, `${name}-1`]);
-    assert.deepEqual([again.report.offline, await othersIn(found)], [[], wanted]);
+    await using reopened = await openBroker(IN_DIRECTORIES, found);
+    const expected = reopened.broker.topicNames().flatMap((name) => [`${name}-0`, `${name}-1`]);
+    assert.deepEqual([reopened.report.offline, await othersIn(found)], [[], expected]);
   }
 });
 
-test("metadata from a backup: a later topic is set aside with its records, and not removed", async () => {
+test("ReplicaReconciler quarantines a topic that is newer than metadata restored from a backup", async () => {
   const disk = await stoppedDisk();
   const backup = disk.crash("kill");
   {
@@ -82,11 +85,11 @@ test("metadata from a backup: a later topic is set aside with its records, and n
     const file = await disk.open(`${folder}/${name}`, "create");
     await file.writeAt(0, [backup.bytesOf(`${folder}/${name}`)]);
   }
-  await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual([again.report.setAside, await othersIn(disk)], [["later-0"], ["later-0.0-stray", "orders-0"]]);
+  await using reopened = await openBroker(IN_DIRECTORIES, disk);
+  assert.deepEqual([reopened.report.setAside, await othersIn(disk)], [["later-0"], ["later-0.0-stray", "orders-0"]]);
 });
 
-test("a broker that is alone goes on without node-state: silently from format 1, else with a word", async () => {
+test("a standalone broker starts without node-state, and reports it unless the directory has format 1", async () => {
   for (const format of [1, 2]) {
     const disk = await stoppedDisk();
     await disk.remove("/data/node-state");
@@ -95,14 +98,14 @@ test("a broker that is alone goes on without node-state: silently from format 1,
     disk.put("/data/meta.properties", new TextEncoder().encode(text));
     const errors: unknown[] = [];
     for (let start = 0; start < 2; start++) {
-      await using again = await openBroker({ ...IN_DIRECTORIES, onError: (error) => errors.push(error) }, disk);
-      assert.deepEqual(await values(again.broker, "orders"), ["one"]);
+      await using reopened = await openBroker({ ...IN_DIRECTORIES, onError: (error) => errors.push(error) }, disk);
+      assert.deepEqual(await values(reopened.broker, "orders"), ["one"]);
     }
     assert.deepEqual([errors.length, disk.bytesOf("/data/meta.properties")], [format - 1, meta]);
   }
 });
 
-test("the first record after a start needs one sync, and three where the run's id found no room", async () => {
+test("the first produce after startup needs one fsync, or three if a full disk prevented storing the boot id", async () => {
   for (const isFull of [false, true]) {
     const disk = await stoppedDisk();
     if (isFull) disk.failNext("write", "no_space", { suffix: "node-state" });
@@ -110,14 +113,14 @@ test("the first record after a start needs one sync, and three where the run's i
     disk.effects.length = 0;
     await produce(opened.broker, "orders", "two");
     assert.equal(disk.count("sync"), isFull ? 3 : 1);
-    await using again = await openBroker(IN_DIRECTORIES, disk.crash("lost"));
-    assert.deepEqual(await values(again.broker, "orders"), ["one", "two"]);
+    await using reopened = await openBroker(IN_DIRECTORIES, disk.crash("lost"));
+    assert.deepEqual(await values(reopened.broker, "orders"), ["one", "two"]);
   }
 });
 
-test("bytes behind the clean mark of the last run are damage", async () => {
+test("startup treats bytes after the clean shutdown marker as corruption", async () => {
   const disk = await stoppedDisk();
   disk.put(LOG, Uint8Array.of(...disk.bytesOf(LOG), 0));
-  await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.match(again.report.offline[0]!.message, /unexpected data after the clean shutdown marker/);
+  await using reopened = await openBroker(IN_DIRECTORIES, disk);
+  assert.match(reopened.report.offline[0]!.message, /unexpected data after the clean shutdown marker/);
 });

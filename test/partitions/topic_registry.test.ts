@@ -7,7 +7,7 @@ import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { fetchOne, IN_DIRECTORIES, openBroker, produce, values } from "../broker/broker_fixture.ts";
 
-/** The crashes that are checked. Two modes follow each other: 7 takes them in turn. */
+/** Only every nth crash is checked. The two crash modes alternate, so an odd step covers both. */
 const CRASH_ONE_IN = bySize(7, 1);
 
 async function failsWith(code: ErrorCode, work: Promise<unknown>): Promise<SentinelError> {
@@ -23,7 +23,7 @@ function endsOf(broker: Broker): number[] {
   return broker.ownPartitions("orders").map(({ end }) => end);
 }
 
-test("topics, partitions, settings, records and next offsets are restored after a restart and after a kill", async () => {
+test("topics, partitions, configs, records and end offsets are restored after a restart and after a power loss", async () => {
   const { broker, disk } = await openBroker();
   await broker.createTopic("orders", { partitions: 3, config: { "retention.ms": "5000" } });
   for (let count = 0; count < 3; count++) await produce(broker, "orders", `value ${count}`, 2);
@@ -32,17 +32,17 @@ test("topics, partitions, settings, records and next offsets are restored after 
   const killed = disk.crash("lost");
   await broker.close();
   for (const found of [disk, killed]) {
-    await using again = await openBroker({}, found);
-    assert.deepEqual(again.report.offline, []);
-    assert.deepEqual(again.broker.describeTopic("orders"), before);
-    assert.deepEqual(endsOf(again.broker), endsBefore);
-    assert.equal(again.report.offsetMax, 3);
-    assert.deepEqual(await values(again.broker, "orders", 2), ["value 0", "value 1", "value 2"]);
-    assert.equal(await produce(again.broker, "orders", "next", 2), 3);
+    await using reopened = await openBroker({}, found);
+    assert.deepEqual(reopened.report.offline, []);
+    assert.deepEqual(reopened.broker.describeTopic("orders"), before);
+    assert.deepEqual(endsOf(reopened.broker), endsBefore);
+    assert.equal(reopened.report.offsetMax, 3);
+    assert.deepEqual(await values(reopened.broker, "orders", 2), ["value 0", "value 1", "value 2"]);
+    assert.equal(await produce(reopened.broker, "orders", "next", 2), 3);
   }
 });
 
-test("a topic that is deleted and made again is empty, and stays what it is over restarts", async () => {
+test("a recreated topic starts empty, and the old records do not reappear after restarts", async () => {
   const disk = new FaultyDisk();
   let opened = await openBroker({}, disk);
   await produce(opened.broker, "orders", "old");
@@ -61,7 +61,7 @@ test("a topic that is deleted and made again is empty, and stays what it is over
   assert.equal(disk.openFiles, 0);
 });
 
-test("many that make a topic at once get the same one", async () => {
+test("concurrent auto-creation of a topic yields one topic", async () => {
   await using opened = await openBroker();
   const offsets = await Promise.all(
     Array.from({ length: 50 }, (_, count) => produce(opened.broker, "orders", `${count}`)),
@@ -70,7 +70,7 @@ test("many that make a topic at once get the same one", async () => {
   await failsWith("topic_exists", opened.broker.createTopic("orders"));
 });
 
-test("createTopic() checks names at, below and above their bounds", async () => {
+test("createTopic() validates topic names, including at the length limit", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   for (
@@ -105,7 +105,7 @@ test("createTopic() checks names at, below and above their bounds", async () => 
   await failsWith("invalid_topic", broker.createTopic("a_b"));
 });
 
-test("createTopic() checks partitions and replicas at, below and above their bounds", async () => {
+test("createTopic() and alterTopic() validate the partition count and replication factor", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   for (const partitions of [0, -1, 1.5, LIMITS.topicPartitionsMax + 1, NaN]) {
@@ -123,7 +123,7 @@ test("createTopic() checks partitions and replicas at, below and above their bou
 test("topic configs are validated, stored and applied", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  const refused: readonly (readonly [string, string])[] = [
+  const invalidCases: readonly (readonly [string, string])[] = [
     ["retention.ms", "-2"],
     ["retention.ms", "1.5"],
     ["retention.ms", "9223372036854775808"],
@@ -140,16 +140,16 @@ test("topic configs are validated, stored and applied", async () => {
     ["max.message.bytes", "2147483648"],
     ["min.insync.replicas", "0"],
   ];
-  for (const [name, value] of refused) {
+  for (const [name, value] of invalidCases) {
     const config = Object.fromEntries([[name, value]]);
     const error = await failsWith("invalid_config", broker.createTopic("orders", { config }));
     assert.equal(error.errors[0]!.pointer, `/config/${name}`);
   }
-  const made = await broker.createTopic("orders", {
+  const created = await broker.createTopic("orders", {
     config: { "retention.ms": "0604800000", "max.message.bytes": "0200", "durability": "fsync" },
   });
   const explicitDefaults = { "retention.ms": "604800000", "durability": "fsync" };
-  assert.deepEqual(made.config, { ...explicitDefaults, "max.message.bytes": "200" });
+  assert.deepEqual(created.config, { ...explicitDefaults, "max.message.bytes": "200" });
   await failsWith("invalid_config", broker.alterTopic("orders", { config: Object.fromEntries([["__proto__", "1"]]) }));
   assert.deepEqual(
     (await broker.alterTopic("orders", { config: { "max.message.bytes": null, "retention.bytes": "7" } })).config,
@@ -165,11 +165,11 @@ test("topic configs are validated, stored and applied", async () => {
   assert.match(conflict.message, /^conflict topic config setting min\.compaction\.lag\.ms \(20\) > max/);
 });
 
-test("max.message.bytes holds at, below and above, and points at the record", async () => {
+test("max.message.bytes is enforced exactly, and the error points to the record", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { config: { "max.message.bytes": "200" } });
-  // 61 bytes of header, and 9 of a record with a two-byte length and a value of 64 bytes or more.
+  // The batch header has 61 bytes, and a record whose value has at least 64 bytes adds 9 bytes of overhead.
   await produce(broker, "orders", "x".repeat(129));
   await produce(broker, "orders", "x".repeat(130));
   const error = await failsWith("too_large", produce(broker, "orders", "x".repeat(131)));
@@ -186,7 +186,7 @@ test("produceRecords rejects a timestamp that cannot be read back, whatever the 
   assert.match(error.message, /above the maximum of 8640000000000000/);
 });
 
-test("a produce that fails leaves no topic and no directory behind", async () => {
+test("a rejected produce request does not auto-create a topic or directory", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   await failsWith("unknown_partition", produce(broker, "orders", "value", 7));
@@ -198,14 +198,14 @@ test("a produce that fails leaves no topic and no directory behind", async () =>
   assert.ok(!(await disk.list("/data")).some((name) => name.startsWith("orders")));
 });
 
-test("without auto-create a missing topic is unknown_topic", async () => {
+test("requests for a missing topic fail with unknown_topic if auto-creation is disabled", async () => {
   await using opened = await openBroker({ autoCreate: false });
   await failsWith("unknown_topic", produce(opened.broker, "orders", "value"));
   await failsWith("unknown_topic", opened.broker.deleteTopic("orders"));
   await failsWith("unknown_topic", opened.broker.alterTopic("orders", {}));
 });
 
-test("a topic that cannot be made, or not be announced, leaves nothing and can be made later", async () => {
+test("createTopic() leaves no files after a disk error, and can be retried", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   disk.failNext("make directory", "no_space", { suffix: "orders-2" });
@@ -218,7 +218,7 @@ test("a topic that cannot be made, or not be announced, leaves nothing and can b
   assert.deepEqual((await disk.list("/data")).filter((name) => name.includes("orders")), ["orders-0", "orders-1"]);
 });
 
-test("a directory of another topic id is set aside at the start, never read or reused", async () => {
+test("startup quarantines a directory with a different topic id and never reads or reuses it", async () => {
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   await produce(broker, "orders", "mine");
   await produce(broker, "other", "theirs");
@@ -226,18 +226,18 @@ test("a directory of another topic id is set aside at the start, never read or r
   const metadata = "/data/orders-0/partition.metadata";
   const foreign = disk.bytesOf("/data/other-0/partition.metadata").slice();
   disk.put(metadata, foreign);
-  await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual(again.report.setAside, ["orders-0"]);
-  assert.equal(again.report.offline.length, 1);
+  await using reopened = await openBroker(IN_DIRECTORIES, disk);
+  assert.deepEqual(reopened.report.setAside, ["orders-0"]);
+  assert.equal(reopened.report.offline.length, 1);
   assert.ok((await disk.list("/data")).includes("orders-0.0-stray"));
-  assert.equal((await fetchOne(again.broker, "orders")).error?.code, "storage_error");
-  assert.equal((await fetchOne(again.broker, "orders", 0, 5)).error?.code, "storage_error");
-  await failsWith("storage_error", produce(again.broker, "orders", "value"));
-  await failsWith("storage_error", again.broker.offsetFor("orders", 0, "latest"));
-  assert.deepEqual(await values(again.broker, "other"), ["theirs"]);
+  assert.equal((await fetchOne(reopened.broker, "orders")).error?.code, "storage_error");
+  assert.equal((await fetchOne(reopened.broker, "orders", 0, 5)).error?.code, "storage_error");
+  await failsWith("storage_error", produce(reopened.broker, "orders", "value"));
+  await failsWith("storage_error", reopened.broker.offsetFor("orders", 0, "latest"));
+  assert.deepEqual(await values(reopened.broker, "other"), ["theirs"]);
 });
 
-test("a partition that is damaged is offline with file and position; the others work", async () => {
+test("a corrupt partition goes offline with its file and position reported; other partitions stay available", async () => {
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   await broker.createTopic("orders", { partitions: 2 });
   await produce(broker, "orders", "a", 0);
@@ -247,25 +247,25 @@ test("a partition that is damaged is offline with file and position; the others 
   const bytes = disk.bytesOf(path).slice();
   bytes[66]! ^= 1;
   disk.put(path, bytes);
-  await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.match(again.report.offline[0]!.message, /orders-0\/00000000000000000000\.log at position 0/);
-  assert.match(again.broker.ownPartitions("orders")[0]!.offline!, /Corrupt file/);
-  assert.deepEqual(await values(again.broker, "orders", 1), ["b"]);
+  await using reopened = await openBroker(IN_DIRECTORIES, disk);
+  assert.match(reopened.report.offline[0]!.message, /orders-0\/00000000000000000000\.log at position 0/);
+  assert.match(reopened.broker.ownPartitions("orders")[0]!.offline!, /Corrupt file/);
+  assert.deepEqual(await values(reopened.broker, "orders", 1), ["b"]);
   assert.deepEqual(disk.bytesOf(path), bytes);
 });
 
-test("a damaged metadata log, a locked directory, a foreign node id or a newer format refuse the start and free the lock", async () => {
+test("startup fails cleanly on corrupt metadata, a locked directory, a wrong node id or a newer format", async () => {
   const { broker, disk } = await openBroker();
   await failsWith("storage_error", openBroker({}, disk));
   await broker.createTopic("orders");
   await broker.close();
   await failsWith("storage_error", openBroker({ nodeId: 2 }, disk));
-  const damaged = disk.crash("kill");
+  const corrupt = disk.crash("kill");
   const path = "/data/__cluster_metadata-0/00000000000000000000.log";
-  damaged.put(path, damaged.bytesOf(path).map((byte, at) => (at === 70 ? byte ^ 1 : byte)));
-  await failsWith("storage_error", openBroker({}, damaged));
-  await failsWith("storage_error", openBroker({}, damaged));
-  assert.equal(damaged.openFiles, 0);
+  corrupt.put(path, corrupt.bytesOf(path).map((byte, at) => (at === 70 ? byte ^ 1 : byte)));
+  await failsWith("storage_error", openBroker({}, corrupt));
+  await failsWith("storage_error", openBroker({}, corrupt));
+  assert.equal(corrupt.openFiles, 0);
   const newer = disk.crash("kill");
   const meta = new TextDecoder().decode(newer.bytesOf("/data/meta.properties"));
   newer.put("/data/meta.properties", new TextEncoder().encode(meta.replace("sentinel.format=2", "sentinel.format=3")));
@@ -273,7 +273,7 @@ test("a damaged metadata log, a locked directory, a foreign node id or a newer f
   await (await openBroker({}, disk)).broker.close();
 });
 
-deepTest("a metadata log that has grown is replaced by a snapshot, and says the same", async () => {
+deepTest("a metadata snapshot preserves topics and configs across restarts", async () => {
   const { broker, disk } = await openBroker();
   await broker.createTopic("orders");
   await broker.createTopic("gone");
@@ -283,16 +283,16 @@ deepTest("a metadata log that has grown is replaced by a snapshot, and says the 
   }
   await broker.close();
   for (let start = 0; start < 2; start++) {
-    const again = await openBroker({}, disk);
-    assert.deepEqual(again.broker.topicNames(), ["orders"]);
-    assert.deepEqual(again.broker.describeTopic("orders")!.config, {
+    const reopened = await openBroker({}, disk);
+    assert.deepEqual(reopened.broker.topicNames(), ["orders"]);
+    assert.deepEqual(reopened.broker.describeTopic("orders")!.config, {
       "retention.ms": String(LIMITS.metadataRecordsBeforeSnapshot),
     });
-    await again.broker.close();
+    await reopened.broker.close();
   }
 });
 
-test("a crash after every effect of create, produce, alter and delete leaves what was acknowledged", async () => {
+test("acknowledged creates, produces, alters and deletes survive a crash after any disk operation", async () => {
   const disk = new FaultyDisk();
   const done: string[] = [];
   const crashes: { disk: FaultyDisk; done: readonly string[]; effect: string }[] = [];
@@ -303,7 +303,7 @@ test("a crash after every effect of create, produce, alter and delete leaves wha
   };
   const { broker } = await openBroker({}, disk);
   await broker.createTopic("orders", { partitions: 2 });
-  done.push("made");
+  done.push("created");
   await produce(broker, "orders", "first", 1);
   done.push("produced");
   await broker.alterTopic("orders", { partitions: 3, config: { "retention.ms": "-1" } });
@@ -312,41 +312,42 @@ test("a crash after every effect of create, produce, alter and delete leaves wha
   done.push("deleted");
   await broker.createTopic("orders");
   await produce(broker, "orders", "second");
-  done.push("made again");
+  done.push("recreated");
   await broker.close();
   disk.after = () => {};
-  for (const [at, { disk: found, done: promised, effect }] of crashes.entries()) {
+  for (const [at, { disk: found, done: acknowledged, effect }] of crashes.entries()) {
     if (at % CRASH_ONE_IN !== 0) continue;
-    await using again = await openBroker({}, found);
-    const where = `after ${promised.at(-1)}, ${effect}`;
-    assert.deepEqual(again.report.offline, [], where);
-    const topic = again.broker.describeTopic("orders");
-    if (promised.includes("made again")) assert.deepEqual(await values(again.broker, "orders"), ["second"], where);
-    else if (promised.includes("deleted")) assert.ok(topic === null || topic.partitions.length === 1, where);
-    else if (promised.includes("produced") && topic !== null) {
-      assert.deepEqual(await values(again.broker, "orders", 1), ["first"], where);
+    await using reopened = await openBroker({}, found);
+    const where = `after ${acknowledged.at(-1)}, ${effect}`;
+    assert.deepEqual(reopened.report.offline, [], where);
+    const topic = reopened.broker.describeTopic("orders");
+    if (acknowledged.includes("recreated")) {
+      assert.deepEqual(await values(reopened.broker, "orders"), ["second"], where);
+    } else if (acknowledged.includes("deleted")) assert.ok(topic === null || topic.partitions.length === 1, where);
+    else if (acknowledged.includes("produced") && topic !== null) {
+      assert.deepEqual(await values(reopened.broker, "orders", 1), ["first"], where);
     }
-    if (promised.includes("made") && promised.length < 3) assert.ok(topic !== null, where);
-    if (promised.includes("altered") && promised.length === 3 && topic !== null) {
+    if (acknowledged.includes("created") && acknowledged.length < 3) assert.ok(topic !== null, where);
+    if (acknowledged.includes("altered") && acknowledged.length === 3 && topic !== null) {
       assert.equal(topic.partitions.length, 3, where);
     }
   }
 });
 
-test("checkNewTopic() fails as createTopic() would, and makes nothing", async () => {
+test("checkNewTopic() fails like createTopic() and creates nothing", async () => {
   await using opened = await openBroker({ partitions: 3 });
   const { broker, disk } = opened;
   await broker.createTopic("there");
   const plan = broker.checkNewTopic("orders", { config: { "retention.ms": "5" } });
   assert.deepEqual([plan.partitions, plan.config, plan.topicId.length], [3, { "retention.ms": "5" }, 22]);
-  const refused = [
+  const invalidCases = [
     ["there", {}, "topic_exists"],
     ["a b", {}, "invalid_topic"],
     ["orders", { partitions: 0 }, "invalid_partitions"],
     ["orders", { replicas: 2 }, "invalid_replication_factor"],
     ["orders", { config: { "retention.ms": "x" } }, "invalid_config"],
   ] as const;
-  for (const [name, options, code] of refused) {
+  for (const [name, options, code] of invalidCases) {
     await failsWith(code, (async () => broker.checkNewTopic(name, options))());
     await failsWith(code, broker.createTopic(name, options));
   }
@@ -354,20 +355,20 @@ test("checkNewTopic() fails as createTopic() would, and makes nothing", async ()
   assert.ok(!(await disk.list("/data")).some((name) => name.startsWith("orders")));
 });
 
-test("checkTopicChange() fails as alterTopic() would, and changes nothing", async () => {
+test("checkTopicChange() fails like alterTopic() and changes nothing", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { partitions: 2, config: { "retention.ms": "5" } });
   const before = broker.describeTopic("orders");
   broker.checkTopicChange("orders", { partitions: 3, config: { "retention.ms": null } });
-  const refused = [
+  const invalidCases = [
     ["none", {}, "unknown_topic"],
     ["orders", { partitions: 1 }, "invalid_partitions"],
     ["orders", { partitions: LIMITS.topicPartitionsMax + 1 }, "invalid_partitions"],
     ["orders", { config: { "retention.ms": "x" } }, "invalid_config"],
     ["orders", { config: { "retention.ms": { append: "1" } } }, "invalid_config"],
   ] as const;
-  for (const [name, change, code] of refused) {
+  for (const [name, change, code] of invalidCases) {
     await failsWith(code, (async () => broker.checkTopicChange(name, change))());
     await failsWith(code, broker.alterTopic(name, change));
   }
@@ -376,7 +377,7 @@ test("checkTopicChange() fails as alterTopic() would, and changes nothing", asyn
   assert.deepEqual(replaced.config, { "segment.ms": "7" });
 });
 
-test("a topic is found by its id, and deleted only as the incarnation that is meant", async () => {
+test("topicNameById() and deleteTopic() with a topic id match only that incarnation", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const first = await broker.createTopic("orders");
@@ -388,7 +389,7 @@ test("a topic is found by its id, and deleted only as the incarnation that is me
   assert.equal(broker.topicNameById(second.topicId), "orders");
 });
 
-test("describeLogDirectory() tells the room that the disk has, or that it cannot tell", async () => {
+test("describeLogDirectory() reports the usable space, and null for an unknown total size", async () => {
   await using opened = await openBroker();
   const described = await opened.broker.describeLogDirectory();
   assert.deepEqual(described, { path: "/data", totalBytes: null, usableBytes: Number.MAX_SAFE_INTEGER });

@@ -69,7 +69,10 @@ test("server allows only health checks without credentials, and accepts tokens u
   equal((await server.http("/v1/topics/orders/records", token)).status, 200);
   const forbidden = await server.http("/v1/topics/other/records", token);
   equal(forbidden.status, 403);
-  match(forbidden.text, /Token shop may not do this: it needs the right \\"describe\\" on topic other/);
+  match(
+    forbidden.text,
+    /Token shop is not authorized: this request requires the \\"describe\\" permission on topic other/,
+  );
   const reader = await server.native({ token });
   equal((await reader.fetch({ topic: "orders", partition: 0, offset: 0 })).next, 0);
   await rejects(reader.deleteTopic("orders"), { code: "forbidden_topic" });

@@ -13,9 +13,9 @@ import type {
 import { describeBrokerConfig } from "../../metadata/describe_config.ts";
 import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../../metadata/dynamic_broker_configs.ts";
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
-import type { WantedMove } from "../../metadata/topic_table.ts";
+import type { ReassignmentRequest } from "../../metadata/topic_table.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../../partitions/counters.ts";
-import { describeProblems, describeTrouble } from "../../partitions/describe_topic.ts";
+import { describeProblems, describeReplicaProblem } from "../../partitions/describe_topic.ts";
 import { mustGet, replicaOf, type Topic } from "../../partitions/topic_registry.ts";
 import type {
   BrokerCounters,
@@ -151,7 +151,7 @@ export const PLACEMENT_OPERATIONS = {
    * topic whose writes are not synced, or `not_leader` for a partition that cannot be reassigned now.
    */
   reassign: operation({
-    handle: async (node: BrokerNode, topic: string, reassignments: readonly WantedMove[]): Promise<void> => {
+    handle: async (node: BrokerNode, topic: string, reassignments: readonly ReassignmentRequest[]): Promise<void> => {
       await node.topics.controller.reassign(topic, reassignments);
     },
     acl: onCluster("alter"),
@@ -240,7 +240,7 @@ export const CLUSTER_RPCS = {
   }),
 
   completeReassignments: internalOperation({
-    handle: async (node: BrokerNode, topic: string, completed: readonly WantedMove[]): Promise<void> => {
+    handle: async (node: BrokerNode, topic: string, completed: readonly ReassignmentRequest[]): Promise<void> => {
       await node.topics.controller.finishMoves(topic, completed);
     },
     route: "controller",
@@ -328,7 +328,7 @@ function reassignmentsOf({ entry: { name: topic, assignment, moves } }: Topic): 
 }
 
 async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
-  const view = node.nodeController?.look() ??
+  const view = node.nodeController?.checkLiveness() ??
     { nodes: [{ id: node.id, downMs: null, isLeaving: false }], viewAgeMs: 0 };
   const problems = await Promise.all(
     view.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
@@ -352,9 +352,9 @@ async function replicaProblems(
   const { replica, members } = metadata;
   const downVoters = down.filter((node) => members?.voters.some((voter) => voter.node === node) ?? true);
   // An observer of the metadata log has no vote by design.
-  const isObserver = replica.handicap === "no_voter" && replica.failure === null;
+  const isObserver = replica.quorumProblem === "no_voter" && replica.failure === null;
   return [
-    ...isObserver ? [] : describeTrouble(replica, id, downVoters),
+    ...isObserver ? [] : describeReplicaProblem(replica, id, downVoters),
     ...[...topics.values()].flatMap((topic) => describeProblems(topic, id, down)),
   ];
 }

@@ -367,7 +367,7 @@ async function appendAtLeaders(
   records: readonly ProducerRecord[],
   options: ProduceOptions,
 ): Promise<ProduceOutcome[]> {
-  const byPartition = node.produceService.checkedRuns(known, records);
+  const byPartition = node.produceService.routeAndValidate(known, records);
   const topic = known.entry.name;
   const { firstSequences } = node.forwardedProduces;
   const outcomes = await Promise.all(

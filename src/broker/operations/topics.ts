@@ -44,7 +44,7 @@ export const TOPIC_OPERATIONS = {
       node.assertRunning();
       assertNotInternal(name);
       await node.countErrors(node.router.run(TOPIC_RPCS.deleteTopic, [name, topicId]));
-      node.keyIndexes.removeUnwanted();
+      node.keyIndexes.removeObsolete();
     },
     acl: onTopic("delete"),
     route: "local",
@@ -62,7 +62,7 @@ export const TOPIC_OPERATIONS = {
   /** Runs the validation of `alterTopic` without changing anything. */
   checkTopicChange: syncOperation({
     handle: (node: BrokerNode, name: string, change: TopicChange): void => {
-      node.topics.changes.changed(mustGet(node.topics, name).entry, change);
+      node.topics.changes.validateAlter(mustGet(node.topics, name).entry, change);
     },
     acl: authorizeChange,
     route: "local",
@@ -256,7 +256,7 @@ async function alterTopic(node: BrokerNode, name: string, change: TopicChange): 
   if (change.partitions !== undefined) assertNotInternal(name);
   if (exceedsOldLimit(change.config)) await node.controllerClient.assertUpgraded(RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.alterTopic, [name, change]));
-  node.keyIndexes.removeUnwanted();
+  node.keyIndexes.removeObsolete();
   return await changedTopic(node, name, change.partitions !== undefined);
 }
 

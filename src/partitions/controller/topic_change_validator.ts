@@ -1,4 +1,4 @@
-/** What a request would make of the topics, or why it cannot be done. Nothing is changed here, and nothing waits. */
+/** Validates topic requests and computes the resulting entries. All methods are synchronous and change no state. */
 import { SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName, randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -10,30 +10,30 @@ import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
 import {
   changedConfig,
   normalizeTopicConfig,
-  shownConfig,
+  reportedConfig,
   storedSettings,
   type TopicConfigDefaults,
   topicSettings,
-  withKeptEngine,
   withRemoteStorage,
+  withUnchangedEngine,
 } from "../../metadata/topic_config.ts";
 import { assertReplicable, REPLICAS_DEFAULT, replicationFactor } from "../../metadata/replication_factor.ts";
 import { assertTopicName, collisionName } from "../../metadata/topic_name.ts";
-import type { PartitionMove, TopicEntry, TopicTable, WantedMove } from "../../metadata/topic_table.ts";
+import type { PartitionReassignment, ReassignmentRequest, TopicEntry, TopicTable } from "../../metadata/topic_table.ts";
 import { replicaOf, type Topic } from "../topic_registry.ts";
 
 export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
-  /** Null: the broker is alone. */
+  /** Null on a standalone broker. */
   readonly member: Pick<ClusterMember, "nodes" | "view"> | null;
   readonly random: Random;
   readonly configDefaults: TopicConfigDefaults;
-  /** Partitions of a topic that says nothing. */
+  /** The partition count used when a request specifies none. */
   readonly partitionsDefault: number;
 }
 
 export class TopicChangeValidator {
-  /** Topics that are being created and are not in the table yet. It counts against the limits. */
+  /** Topics and partitions that are being created and are not in the table yet. They count against the limits. */
   readonly pending = { topics: 0, partitions: 0 };
   readonly #options: TopicChangeValidatorOptions;
   readonly #table: TopicTable;
@@ -43,13 +43,13 @@ export class TopicChangeValidator {
     this.#table = options.table;
   }
 
-  /** What a new topic would be. */
-  made(name: string, options: CreateTopicOptions): TopicEntry {
+  /** Validates a create request and returns the entry of the new topic. */
+  validateCreate(name: string, options: CreateTopicOptions): TopicEntry {
     assertTopicName(name);
-    const twin = this.#table.twinOf(name);
-    if (twin === name) throw new SentinelError("topic_exists", `Topic '${name}' already exists.`);
-    if (twin !== undefined) {
-      throw new SentinelError("invalid_topic", `Topic '${name}' collides with existing topic: ${twin}`);
+    const existing = this.#table.findColliding(name);
+    if (existing === name) throw new SentinelError("topic_exists", `Topic '${name}' already exists.`);
+    if (existing !== undefined) {
+      throw new SentinelError("invalid_topic", `Topic '${name}' collides with existing topic: ${existing}`);
     }
     // Internal topics are created on first use, which an existing topic with a colliding name would prevent.
     if (!isInternalTopic(name) && isInternalTopic(collisionName(name))) {
@@ -58,42 +58,42 @@ export class TopicChangeValidator {
     const { configDefaults } = this.#options;
     const config = normalizeTopicConfig(options.config ?? {}, configDefaults);
     const stored = withRemoteStorage(name, {}, storedSettings(config, configDefaults), configDefaults);
-    const wanted = options.assignment?.[0]?.length ?? options.replicas ?? -1;
+    const requested = options.assignment?.[0]?.length ?? options.replicas ?? -1;
     const nodes = this.#options.member?.nodes.length ?? 1;
-    const replicas = replicationFactor(name, wanted, nodes, topicSettings(stored.config, configDefaults));
+    const replicas = replicationFactor(name, requested, nodes, topicSettings(stored.config, configDefaults));
     const partitions = options.assignment?.length ?? options.partitions ?? this.#options.partitionsDefault;
     this.#assertPartitionCount(partitions, partitions);
     if (this.#table.size + this.pending.topics >= LIMITS.topicsMax) {
-      throw new SentinelError("overloaded", `There are ${LIMITS.topicsMax} topics, which is the limit`);
+      throw new SentinelError("overloaded", `The limit of ${LIMITS.topicsMax} topics has been reached`);
     }
     const topicId = randomUuid((into) => this.#options.random.fill(into));
     const assignment = this.#options.member === null ? null : options.assignment ?? this.#place(partitions, replicas);
-    const growth = assignment !== null && wanted === -1 && nodes < REPLICAS_DEFAULT
+    const growth = assignment !== null && requested === -1 && nodes < REPLICAS_DEFAULT
       ? { growsTo: REPLICAS_DEFAULT }
       : {};
     return { name, topicId, partitions, ...stored, assignment, moves: new Map(), ...growth };
   }
 
-  /** The same, as it would be described. */
+  /** Like `validateCreate`, but returns the client-facing description. */
   plan(name: string, options: CreateTopicOptions): TopicPlan {
-    const entry = this.made(name, options);
+    const entry = this.validateCreate(name, options);
     const { topicId, partitions, assignment } = entry;
     const replicas = assignment?.[0]?.length ?? 1;
-    return { topicId, partitions, replicas, config: shownConfig(entry, this.#options.configDefaults) };
+    return { topicId, partitions, replicas, config: reportedConfig(entry, this.#options.configDefaults) };
   }
 
-  /** What a change would make of a topic. */
-  changed(
+  /** Validates a change and returns the updated entry. */
+  validateAlter(
     entry: TopicEntry,
-    { partitions: wanted, added, config: changes = {}, replacesConfig = false }: TopicChange,
+    { partitions: requested, added, config: changes = {}, replacesConfig = false }: TopicChange,
   ): TopicEntry {
     const { name } = entry;
     const { configDefaults } = this.#options;
-    const before = shownConfig(entry, configDefaults);
-    const changed = changedConfig(before, { changes, replacesAll: replacesConfig }, configDefaults);
-    const after = storedSettings(normalizeTopicConfig(changed, configDefaults), configDefaults);
+    const before = reportedConfig(entry, configDefaults);
+    const validateAlter = changedConfig(before, { changes, replacesAll: replacesConfig }, configDefaults);
+    const after = storedSettings(normalizeTopicConfig(validateAlter, configDefaults), configDefaults);
     assertSafeInternalConfig(name, entry.config, after.config);
-    const partitions = wanted ?? entry.partitions;
+    const partitions = requested ?? entry.partitions;
     if (partitions < entry.partitions) {
       throw new SentinelError(
         "invalid_partitions",
@@ -101,7 +101,12 @@ export class TopicChangeValidator {
       );
     }
     this.#assertPartitionCount(partitions, partitions - entry.partitions);
-    const stored = withRemoteStorage(name, entry.config, withKeptEngine(name, entry, after, changes), configDefaults);
+    const stored = withRemoteStorage(
+      name,
+      entry.config,
+      withUnchangedEngine(name, entry, after, changes),
+      configDefaults,
+    );
     if (entry.assignment === null) return { ...entry, partitions, ...stored };
     const replicas = entry.assignment[0]!.length;
     if (replicas > 1) assertReplicable(name, topicSettings(stored.config, configDefaults));
@@ -115,32 +120,39 @@ export class TopicChangeValidator {
     return { ...entry, partitions, ...stored, assignment: [...entry.assignment, ...placed] };
   }
 
-  /** The moves that bring partitions to these nodes; null: back to where they were. */
-  begunMoves(topic: Topic, wanted: readonly WantedMove[]): PartitionMove[] {
-    return wanted.flatMap(([partition, nodes]) => this.#moveOf(topic, partition, nodes) ?? []);
+  /**
+   * Returns the reassignments that move partitions to the requested nodes. Null nodes cancel the reassignment in
+   * progress.
+   */
+  startedReassignments(topic: Topic, requested: readonly ReassignmentRequest[]): PartitionReassignment[] {
+    return requested.flatMap(([partition, nodes]) => this.#reassignmentOf(topic, partition, nodes) ?? []);
   }
 
-  /** Those of these moves that are still under way, as they are when they are over. */
-  finishedMoves(entry: TopicEntry, finished: readonly WantedMove[]): PartitionMove[] {
+  /** Returns a completion for each of these reassignments that is still in progress with the same target. */
+  completedReassignments(entry: TopicEntry, finished: readonly ReassignmentRequest[]): PartitionReassignment[] {
     return finished.flatMap(([partition, nodes]) => {
-      const condition = (entry.moves.get(partition) ?? null) !== null &&
+      const isInProgress = (entry.moves.get(partition) ?? null) !== null &&
         String(entry.assignment?.[partition]) === String(nodes);
-      return condition ? [{ partition, nodes: nodes!, before: null }] : [];
+      return isInProgress ? [{ partition, nodes: nodes!, before: null }] : [];
     });
   }
 
-  #moveOf(topic: Topic, partition: PartitionId, wanted: readonly NodeId[] | null): PartitionMove | null {
+  #reassignmentOf(
+    topic: Topic,
+    partition: PartitionId,
+    requested: readonly NodeId[] | null,
+  ): PartitionReassignment | null {
     const { entry, settings } = topic;
     const { leader } = replicaOf(topic, partition);
     const before = entry.moves.get(partition) ?? null;
     const current = entry.assignment?.[partition] ?? [];
-    const nodes = wanted ?? before;
+    const nodes = requested ?? before;
     const id = partitionName(entry.name, partition);
-    if (nodes === null) throw new SentinelError("invalid_parameter", `${id} is not being moved`);
+    if (nodes === null) throw new SentinelError("invalid_parameter", `${id} has no reassignment in progress`);
     if (entry.assignment === null || String(nodes) === String(current)) return null;
-    // Only a leader can take it there. There is one when enough of the first replicas were made.
+    // Only the leader can carry out a reassignment. A new partition elects one once a quorum of its replicas exists.
     if (leader === null) {
-      throw new SentinelError("not_leader", `${id} has no leader now, and cannot be moved without one`);
+      throw new SentinelError("not_leader", `${id} cannot be reassigned because it currently has no leader`);
     }
     if (nodes.some((node) => !current.includes(node))) assertReplicable(entry.name, settings);
     return { partition, nodes, before: before ?? current };
@@ -154,11 +166,12 @@ export class TopicChangeValidator {
 
   #assertPartitionCount(partitions: number, added: number): void {
     if (!Number.isInteger(partitions) || partitions < 1 || partitions > LIMITS.topicPartitionsMax) {
-      const detail = `${partitions} partitions were asked for; a topic can have 1 to ${LIMITS.topicPartitionsMax}`;
+      const detail =
+        `Invalid partition count ${partitions}: a topic can have 1 to ${LIMITS.topicPartitionsMax} partitions`;
       throw new SentinelError("invalid_partitions", detail);
     }
     if (this.#table.partitionCount + this.pending.partitions + added > LIMITS.brokerPartitionsMax) {
-      const detail = `${added} more partitions would pass the broker's limit of ${LIMITS.brokerPartitionsMax}`;
+      const detail = `Adding ${added} partitions would exceed the broker's limit of ${LIMITS.brokerPartitionsMax}`;
       throw new SentinelError("invalid_partitions", detail);
     }
   }

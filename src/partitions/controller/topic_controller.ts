@@ -1,7 +1,7 @@
 /**
- * Changes of topics, on the node that leads the metadata log. Each is decided by all that is committed, and is one record.
- * Those of one topic come one after another. Those of different topics wait for each other's records, and not for each
- * other's files.
+ * Executes topic changes on the controller. Each change is validated against all committed metadata and written as one
+ * record. Changes to the same topic are serialized. Changes to different topics are serialized only while their records
+ * commit, not during their file operations.
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -15,10 +15,10 @@ import {
   assignRecord,
   changeRecord,
   deleteRecord,
-  type PartitionMove,
+  type PartitionReassignment,
+  type ReassignmentRequest,
   type TopicEntry,
   topicRecord,
-  type WantedMove,
 } from "../../metadata/topic_table.ts";
 import { mustGet, type Topic } from "../topic_registry.ts";
 
@@ -29,10 +29,13 @@ export interface TopicControllerOptions {
   readonly isAlone: boolean;
 }
 
-/** Each method fails with what is wrong in the request, and with `not_leader` on another node. */
+/**
+ * Every method fails with a validation error for an invalid request, and with `not_leader` if this node is not the
+ * controller.
+ */
 export class TopicController {
   readonly #options: TopicControllerOptions;
-  readonly #turns = new KeyedMutex();
+  readonly #topicLocks = new KeyedMutex();
   readonly #mutex = new Mutex();
 
   constructor(options: TopicControllerOptions) {
@@ -41,86 +44,87 @@ export class TopicController {
 
   /** Fails with `topic_exists`. */
   create(name: string, options: CreateTopicOptions): Promise<void> {
-    return this.#inTurn(name, () => this.#create(name, options));
+    return this.#withTopicLock(name, () => this.#create(name, options));
   }
 
-  /** The same for a topic from a bucket. */
+  /** Like `create`, for a topic that is restored from the object store. */
   restore(
     name: string,
     options: CreateTopicOptions,
-    kept: Pick<TopicEntry, "topicId" | "firstOffsets">,
+    preserved: Pick<TopicEntry, "topicId" | "firstOffsets">,
   ): Promise<void> {
-    const decide = (): TopicEntry => ({ ...this.#options.changes.made(name, options), ...kept });
-    return this.#inTurn(name, () => this.#put(decide, 0, topicRecord));
+    const decide = (): TopicEntry => ({ ...this.#options.changes.validateCreate(name, options), ...preserved });
+    return this.#withTopicLock(name, () => this.#put(decide, 0, topicRecord));
   }
 
-  /** The topic, made now when it is not there; two at once get the same. */
+  /** Returns the topic, creating it if necessary. Concurrent calls get the same topic. */
   getOrCreate(name: string, options: CreateTopicOptions): Promise<Topic> {
-    return this.#inTurn(name, async () => {
+    return this.#withTopicLock(name, async () => {
       if (!this.#options.local.topics.has(name)) await this.#create(name, options);
       return this.#get(name);
     });
   }
 
   alter(name: string, change: TopicChange): Promise<void> {
-    return this.#inTurn(name, () => {
-      const decide = (): TopicEntry => this.#options.changes.changed(this.#get(name).entry, change);
+    return this.#withTopicLock(name, () => {
+      const decide = (): TopicEntry => this.#options.changes.validateAlter(this.#get(name).entry, change);
       return this.#put(decide, this.#get(name).entry.partitions, changeRecord);
     });
   }
 
-  /** With a topic id only that incarnation. This node's files of it are gone when it resolves. */
+  /** If `topicId` is given, deletes only that incarnation. Resolves after this node has removed the topic's files. */
   delete(name: string, topicId?: string): Promise<void> {
     const { local } = this.#options;
-    return this.#inTurn(name, async () => {
-      // Its rows first: files without them would be set aside after a crash, and not removed.
+    return this.#withTopicLock(name, async () => {
+      // Wait for the topic's `node-state` rows first. After a crash, files without rows would be quarantined, not
+      // removed.
       await local.whenSettled(name);
       await this.#commit(() => {
         const { entry } = this.#get(name);
         if (topicId === undefined || topicId === entry.topicId) return deleteRecord(entry);
-        throw new SentinelError("unknown_topic", `The topic ${name} with the id ${topicId} does not exist`);
+        throw new SentinelError("unknown_topic", `The topic ${name} with id ${topicId} does not exist`);
       });
       await local.whenSettled(name);
     });
   }
 
   /**
-   * Says where partitions belong from now on; null: where they were before the move that is under way. Their leaders take
-   * them there.
+   * Commits new target replicas for partitions; null cancels the reassignment in progress. The partition leaders then
+   * carry out the reassignments.
    */
-  reassign(name: string, wanted: readonly WantedMove[]): Promise<void> {
-    return this.#assign(name, (topic) => this.#options.changes.begunMoves(topic, wanted));
+  reassign(name: string, requested: readonly ReassignmentRequest[]): Promise<void> {
+    return this.#assign(name, (topic) => this.#options.changes.startedReassignments(topic, requested));
   }
 
-  /** The leaders of these partitions say that their replicas are where they belong. */
-  finishMoves(name: string, finished: readonly WantedMove[]): Promise<void> {
-    return this.#assign(name, ({ entry }) => this.#options.changes.finishedMoves(entry, finished));
+  /** Commits the completion of reassignments, as reported by the partition leaders. */
+  finishMoves(name: string, finished: readonly ReassignmentRequest[]): Promise<void> {
+    return this.#assign(name, ({ entry }) => this.#options.changes.completedReassignments(entry, finished));
   }
 
   /** Commits the broker config record that `decide` derives from the current metadata. */
   alterBrokerConfig(decide: () => MetadataRecord): Promise<void> {
     // No topic has the empty name, so these changes queue only behind each other.
-    return this.#inTurn("", () => this.#commit(decide));
+    return this.#withTopicLock("", () => this.#commit(decide));
   }
 
-  /** Resolves when the changes that were asked for so far have ended. */
+  /** Resolves when all changes requested so far have finished. */
   whenIdle(): Promise<void> {
-    return this.#turns.whenAllDone();
+    return this.#topicLocks.whenAllDone();
   }
 
   #get(name: string): Topic {
     return mustGet(this.#options.local.topics, name);
   }
 
-  /** Names that Kafka or a file system may take for one have one turn. */
-  #inTurn<Result>(name: string, change: () => Promise<Result>): Promise<Result> {
-    return this.#turns.run(collisionName(name).toLowerCase(), async () => {
+  /** Serializes changes per topic. Names that collide in Kafka or on a case-insensitive file system share one lock. */
+  #withTopicLock<Result>(name: string, change: () => Promise<Result>): Promise<Result> {
+    return this.#topicLocks.run(collisionName(name).toLowerCase(), async () => {
       await this.#options.metadata.whenCurrent();
       return await change();
     });
   }
 
-  /** `decide` sees all that was committed before; null: there is nothing to change. */
+  /** Calls `decide` once all committed metadata is applied, and commits its record. Null means that nothing changes. */
   #commit(decide: () => MetadataRecord | null): Promise<void> {
     const { metadata } = this.#options;
     return this.#mutex.run(async () => {
@@ -131,10 +135,13 @@ export class TopicController {
   }
 
   #create(name: string, options: CreateTopicOptions): Promise<void> {
-    return this.#put(() => this.#options.changes.made(name, options), 0, topicRecord);
+    return this.#put(() => this.#options.changes.validateCreate(name, options), 0, topicRecord);
   }
 
-  /** Partitions `from` and up are new. In a cluster the record comes first, and each node then makes its replicas. */
+  /**
+   * Partitions from index `from` on are new. In a cluster, the record is committed first, and each node then creates
+   * its replicas.
+   */
   async #put(
     decide: () => TopicEntry,
     from: PartitionId,
@@ -143,20 +150,20 @@ export class TopicController {
     const { local, changes: { pending }, isAlone } = this.#options;
     if (!isAlone) return await this.#commit(() => recordOf(decide()));
     const entry = decide();
-    const count = (sign: number): void => {
+    const adjustPending = (sign: number): void => {
       pending.topics += from === 0 ? sign : 0;
       pending.partitions += sign * (entry.partitions - from);
     };
-    count(1);
+    adjustPending(1);
     try {
       await local.prepare(entry, from, () => this.#commit(() => recordOf(entry)));
     } finally {
-      count(-1);
+      adjustPending(-1);
     }
   }
 
-  #assign(name: string, movesOf: (topic: Topic) => readonly PartitionMove[]): Promise<void> {
-    return this.#inTurn(name, () =>
+  #assign(name: string, movesOf: (topic: Topic) => readonly PartitionReassignment[]): Promise<void> {
+    return this.#withTopicLock(name, () =>
       this.#commit(() => {
         const topic = this.#get(name);
         const moves = movesOf(topic);

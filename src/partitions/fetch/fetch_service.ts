@@ -1,13 +1,13 @@
 /**
- * Reading with patience: a fetch takes what there is. When that is less than it asked for, it waits until enough has come
- * or its time is over. A waiting fetch is one timer and one entry in each of its replicas. Records that arrive
- * meanwhile are read once to be counted (`AccumulatedBytes`), and all of it once more for the answer.
+ * Serves fetches with long polling. If fewer than `minBytes` are available, a fetch waits until enough data arrives or
+ * its timeout expires. A delayed fetch costs one timer and one listener entry per replica. Records that arrive during
+ * the wait are read once to count them (`AccumulatedBytes`), and everything is read again for the response.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
-import { confirmedRefusal, outOfRange, type Replica } from "../../cluster/replica.ts";
+import { confirmRejection, outOfRange, type Replica } from "../../cluster/replica.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "../../records/record_batch.ts";
 import type { LatencyHistogram } from "../counters.ts";
@@ -29,7 +29,7 @@ export interface FetchServiceOptions {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
-  /** Time of the reads alone: a wait that the caller asked for is no latency. */
+  /** Measures only the reads, not the wait time that the client requested. */
   readonly latency: LatencyHistogram;
 }
 
@@ -47,37 +47,41 @@ export class FetchService {
     return { result: fetch.run(), cancel: () => fetch.finish() };
   }
 
-  /** A topic has more partitions: ends the waits of those who read all of it. */
-  notePartitions(): void {
+  /** Called when a topic gains partitions. Completes the delayed fetches that read all partitions of that topic. */
+  onPartitionsAdded(): void {
     for (const fetch of this.#waiting) fetch.wakeIfOutgrown();
   }
 
-  /** Ends all waits with what is there; later fetches do not wait. */
+  /** Completes all delayed fetches with the available data. Later fetches do not wait. */
   stop(): void {
     this.#isStopping = true;
     for (const fetch of [...this.#waiting]) fetch.finish();
   }
 }
 
-/** Whether there are records that a fetch with `isSmallOnly` did not bring. */
-export function isWithheld(answer: readonly FetchedPartition[]): boolean {
-  return answer.every(({ batches }) => batches.length === 0) &&
-    answer.some(({ error, offset, highWatermark }) => error === undefined && offset < highWatermark);
+/** Whether a fetch with `isSmallOnly` returned nothing although records are available. */
+export function isWithheld(response: readonly FetchedPartition[]): boolean {
+  return response.every(({ batches }) => batches.length === 0) &&
+    response.some(({ error, offset, highWatermark }) => error === undefined && offset < highWatermark);
 }
 
-/** One partition of a fetch, its start resolved once: `latest` must not run ahead while the fetch waits. */
+/**
+ * One partition of a fetch. Its start offset is resolved once, so that `latest` does not advance while the fetch waits.
+ */
 interface Target {
   readonly request: FetchPartition;
-  /** Empty without a replica. */
+  /** Empty if `replica` is null. */
   readonly topicId: string;
   readonly replica: Replica | null;
   offset: Offset;
   readonly error: SentinelError | null;
-  /** The offset is beyond the end of this replica. */
+  /** Set if the offset is beyond this replica's high watermark. */
   readonly beyond?: Replica;
 }
 
-/** Whether there was no such topic or partition when the fetch came. Kafka lets the other partitions wait then. */
+/**
+ * Whether the topic or partition did not exist when the fetch arrived. As in Kafka, the other partitions still wait.
+ */
 function isMissing({ error }: Target): boolean {
   return error?.code === "unknown_topic" || error?.code === "unknown_partition";
 }
@@ -85,12 +89,12 @@ function isMissing({ error }: Target): boolean {
 class DelayedFetch {
   readonly #request: FetchRequest;
   readonly #options: FetchServiceOptions;
-  /** Null: waiting is over for everyone. */
+  /** Null during shutdown, when no fetch may wait. */
   readonly #waiting: Set<DelayedFetch> | null;
   readonly #targets: readonly Target[];
   #wake: (() => void) | null = null;
-  /** The wait for memory, while there is none. */
-  #room: MemoryReservation | null = null;
+  /** The pending memory reservation, while the fetch waits for one. */
+  #reservation: MemoryReservation | null = null;
   #isFinished = false;
   #hasAdvanced = false;
 
@@ -101,11 +105,11 @@ class DelayedFetch {
     this.#targets = request.partitions.map((partition) => this.#targetOf(partition));
   }
 
-  /** Ends the wait: the promise resolves with what is there. */
+  /** Ends the wait, so that the fetch resolves with the available data. */
   finish(): void {
     this.#isFinished = true;
     this.#wake?.();
-    this.#room?.cancel();
+    this.#reservation?.cancel();
   }
 
   wakeIfOutgrown(): void {
@@ -113,12 +117,15 @@ class DelayedFetch {
   }
 
   async run(): Promise<readonly FetchedPartition[]> {
-    let answer: readonly FetchedPartition[] = await this.#readAll();
-    if (this.#isEnough(answer) || this.#request.waitMs <= 0 || this.#waiting === null || this.#isFinished) {
-      return this.#count(answer);
+    let response: readonly FetchedPartition[] = await this.#readAll();
+    if (this.#isEnough(response) || this.#request.waitMs <= 0 || this.#waiting === null || this.#isFinished) {
+      return this.#recordMetrics(response);
     }
     if (this.#waiting.size >= LIMITS.fetchWaitsMax) {
-      throw new SentinelError("overloaded", `${this.#waiting.size} fetches wait for data, which is the limit`);
+      throw new SentinelError(
+        "overloaded",
+        `Too many fetches are waiting for data: the limit of ${LIMITS.fetchWaitsMax} has been reached`,
+      );
     }
     const onAdvance = (): void => {
       this.#hasAdvanced = true;
@@ -131,7 +138,7 @@ class DelayedFetch {
     this.#waiting.add(this);
     const cancelTimer: Cancel = this.#options.clock.after(this.#request.waitMs, () => this.finish());
     try {
-      answer = await this.#readWhenEnough(answer);
+      response = await this.#readWhenEnough(response);
     } finally {
       cancelTimer();
       this.#waiting.delete(this);
@@ -140,18 +147,18 @@ class DelayedFetch {
         replica?.onRole.delete(onAdvance);
       }
     }
-    return this.#count(answer);
+    return this.#recordMetrics(response);
   }
 
-  /** `answer`: what was there when the wait began. */
-  async #readWhenEnough(answer: readonly FetchedPartition[]): Promise<readonly FetchedPartition[]> {
-    let awaited = this.#awaitedBeyond(answer);
+  /** `response` holds the data that was available when the wait started. */
+  async #readWhenEnough(response: readonly FetchedPartition[]): Promise<readonly FetchedPartition[]> {
+    let accumulated = this.#accumulateFrom(response);
     while (!this.#isFinished && !this.#isOutgrown()) {
       this.#hasAdvanced = false;
-      if (await awaited.reach(this.#request.minBytes)) {
+      if (await accumulated.reach(this.#request.minBytes)) {
         const read = await this.#readAll();
         if (this.#isEnough(read) || read.some(({ batches }) => batches.length > 0)) return read;
-        awaited = this.#awaitedBeyond(read);
+        accumulated = this.#accumulateFrom(read);
       }
       if (!this.#hasAdvanced && !this.#isFinished) await new Promise<void>((resolve) => this.#wake = resolve);
       this.#wake = null;
@@ -159,17 +166,17 @@ class DelayedFetch {
     return await this.#readAll();
   }
 
-  /** Counts on from an answer that is not given. */
-  #awaitedBeyond(answer: readonly FetchedPartition[]): AccumulatedBytes {
+  /** Starts counting bytes from a response that was too small to return. */
+  #accumulateFrom(response: readonly FetchedPartition[]): AccumulatedBytes {
     const partitions = this.#targets.flatMap(({ replica, offset, request: { maxBytes } }, at) =>
-      replica === null ? [] : [{ replica, offset, maxBytes, batches: answer[at]!.batches }]
+      replica === null ? [] : [{ replica, offset, maxBytes, batches: response[at]!.batches }]
     );
     return new AccumulatedBytes(partitions);
   }
 
-  #isEnough(answer: readonly FetchedPartition[]): boolean {
+  #isEnough(response: readonly FetchedPartition[]): boolean {
     let bytes = 0;
-    for (const [at, partition] of answer.entries()) {
+    for (const [at, partition] of response.entries()) {
       if (partition.diverging !== undefined) return true;
       if (partition.error !== undefined && !isMissing(this.#targets[at]!)) return true;
       for (const batch of partition.batches) bytes += batch.sizeBytes;
@@ -177,16 +184,16 @@ class DelayedFetch {
     return bytes >= this.#request.minBytes || this.#targets.every(isMissing);
   }
 
-  /** Whether the topic has partitions that the caller does not know, though it reads all. */
+  /** Whether the fetch reads all partitions of a topic that has since gained more. */
   #isOutgrown(): boolean {
     const { partitionsKnown, partitions } = this.#request;
     const topic = partitionsKnown === undefined ? undefined : this.#options.topics.get(partitions[0]!.topic);
     return topic !== undefined && topic.replicas.length > partitionsKnown!;
   }
 
-  #count(answer: readonly FetchedPartition[]): readonly FetchedPartition[] {
+  #recordMetrics(response: readonly FetchedPartition[]): readonly FetchedPartition[] {
     const { counters } = this.#options;
-    for (const partition of answer) {
+    for (const partition of response) {
       if (partition.error !== undefined) counters.errors += 1;
       if (this.#request.isPeek) continue;
       for (const batch of partition.batches) {
@@ -194,7 +201,7 @@ class DelayedFetch {
         counters.bytesConsumed += batch.sizeBytes;
       }
     }
-    return answer;
+    return response;
   }
 
   async #readAll(): Promise<FetchedPartition[]> {
@@ -203,38 +210,42 @@ class DelayedFetch {
       this.#isFinished = true;
       return await this.#readTargets(0, false);
     }
-    const room = memory?.awaitRoom?.(maxBytes, (bytes) => this.#hasAtMost(bytes)) ?? null;
-    const grantedBytes = room === null ? memory?.handleFrame(maxBytes) ?? maxBytes : await this.#grantOf(room);
-    if (room !== null && grantedBytes === 0) return await this.#readTargets(0, false);
+    const reservation = memory?.waitForCapacity?.(maxBytes, (bytes) => this.#hasAtMost(bytes)) ?? null;
+    const grantedBytes = reservation === null
+      ? memory?.reserve(maxBytes) ?? maxBytes
+      : await this.#awaitReservation(reservation);
+    if (reservation !== null && grantedBytes === 0) return await this.#readTargets(0, false);
     const startedMs = this.#options.clock.monotonicMs();
-    let answer: FetchedPartition[];
+    let response: FetchedPartition[];
     try {
-      answer = await this.#readTargets(grantedBytes, true);
+      response = await this.#readTargets(grantedBytes, true);
     } finally {
-      memory?.giveBack(grantedBytes);
+      memory?.release(grantedBytes);
     }
     if (!this.#request.isPeek) this.#options.latency.record(this.#options.clock.monotonicMs() - startedMs);
-    return answer;
+    return response;
   }
 
   #hasAtMost(bytes: number): boolean {
-    let leftBytes = bytes;
+    let remainingBytes = bytes;
     return this.#targets.every(({ replica, offset }) =>
-      (leftBytes -= replica?.tailBytes?.(offset, leftBytes) ?? 0) >= 0
+      (remainingBytes -= replica?.tailBytes?.(offset, remainingBytes) ?? 0) >= 0
     );
   }
 
-  async #grantOf(room: MemoryReservation): Promise<number> {
-    this.#room = room;
-    if (this.#isFinished || this.#waiting === null) room.cancel();
-    const grantedBytes = await room.result;
-    this.#room = null;
+  async #awaitReservation(reservation: MemoryReservation): Promise<number> {
+    this.#reservation = reservation;
+    if (this.#isFinished || this.#waiting === null) reservation.cancel();
+    const grantedBytes = await reservation.result;
+    this.#reservation = null;
     return grantedBytes;
   }
 
-  /** Each partition reports its own error. `isFirst`: the first batch comes whatever its size. */
+  /**
+   * Errors are reported per partition. If `isFirst` is true, the first batch is returned even if it exceeds `maxBytes`.
+   */
   async #readTargets(maxBytes: number, isFirst: boolean): Promise<FetchedPartition[]> {
-    const answer: FetchedPartition[] = [];
+    const response: FetchedPartition[] = [];
     let bytesLeft = maxBytes;
     for (const target of this.#targets) {
       const fetched = await this.#readOne(target, bytesLeft, isFirst);
@@ -242,33 +253,33 @@ class DelayedFetch {
         bytesLeft -= batch.sizeBytes;
         isFirst = false;
       }
-      answer.push(fetched);
+      response.push(fetched);
     }
-    return answer;
+    return response;
   }
 
   async #readOne(target: Target, bytesLeft: number, isFirst: boolean): Promise<FetchedPartition> {
     const { maxBytes } = target.request;
     const { replica } = target;
-    if (replica === null) return failed(target, -1, -1, await confirmedRefusal(target.beyond, target.error!));
+    if (replica === null) return failed(target, -1, -1, await confirmRejection(target.beyond, target.error!));
     const { visibleHighWatermark: highWatermark, startOffset } = replica;
     try {
-      // A new leader learns from the bucket where its log begins.
-      if (replica.past && target.request.offset === "earliest") {
-        await replica.past.whenKnown();
+      // A new leader must first load its log start offset from the remote log.
+      if (replica.remote && target.request.offset === "earliest") {
+        await replica.remote.whenKnown();
         target.offset = replica.startOffset;
       }
       assertLeads(replica);
       const diverging = divergence(replica, target);
-      if (diverging !== null) return { ...ends(target, replica), batches: [], diverging };
-      const wanted = Math.min(maxBytes, bytesLeft);
+      if (diverging !== null) return { ...partitionOffsets(target, replica), batches: [], diverging };
+      const limitBytes = Math.min(maxBytes, bytesLeft);
       let batches: readonly RecordBatch[] = [];
-      if (wanted > 0 || isFirst) {
-        batches = await readOn(replica, target.offset, wanted);
-        // Only the first batch of the whole answer may pass the bound.
-        if (!isFirst && batches.length > 0 && batches[0]!.sizeBytes > wanted) batches = [];
+      if (limitBytes > 0 || isFirst) {
+        batches = await readAcrossSegments(replica, target.offset, limitBytes);
+        // Only the first batch of the entire response may exceed the limit.
+        if (!isFirst && batches.length > 0 && batches[0]!.sizeBytes > limitBytes) batches = [];
       }
-      return { ...ends(target, replica), batches };
+      return { ...partitionOffsets(target, replica), batches };
     } catch (thrown) {
       return failed(target, highWatermark, startOffset, asSentinelError(thrown));
     }
@@ -294,8 +305,8 @@ class DelayedFetch {
   }
 }
 
-/** Where the partition begins and ends now. */
-function ends({ request, topicId, offset }: Target, replica: Replica): Omit<FetchedPartition, "batches"> {
+/** Returns the partition's current log start offset and high watermark. */
+function partitionOffsets({ request, topicId, offset }: Target, replica: Replica): Omit<FetchedPartition, "batches"> {
   const { topic, partition } = request;
   const { visibleHighWatermark: highWatermark, startOffset } = replica;
   return { topic, topicId, partition, offset, highWatermark, lastStable: highWatermark, logStart: startOffset };
@@ -315,7 +326,10 @@ function failed(target: Target, highWatermark: Offset, logStart: Offset, error: 
   };
 }
 
-/** Where our log left the epoch of the reader's last record, if that record is not ours; else null. */
+/**
+ * If the client's last fetched record is not in this log, returns the end of its epoch in this log. Otherwise returns
+ * null.
+ */
 function divergence(replica: Replica, { request, offset }: Target): EpochEnd | null {
   const { lastFetchedEpoch } = request;
   if (lastFetchedEpoch === undefined || lastFetchedEpoch < 0) return null;
@@ -327,8 +341,8 @@ function divergence(replica: Replica, { request, offset }: Target): EpochEnd | n
   return end.epoch < lastFetchedEpoch || end.endOffset < offset ? end : null;
 }
 
-/** Reads until `maxBytes` are there or no more: one read of a log ends with its segment, and more may stand behind it. */
-async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
+/** Reads up to `maxBytes`. A single log read stops at the end of a segment, so this continues into later segments. */
+async function readAcrossSegments(replica: Replica, from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
   const first = readVisible(replica, from, maxBytes);
   let batches = first instanceof Promise ? await first : first;
   let bytes = 0;
@@ -336,10 +350,10 @@ async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise
     for (; counted < batches.length; counted += 1) bytes += batches[counted]!.sizeBytes;
     const next = batches.at(-1)!.endOffset;
     if (bytes >= maxBytes || next >= replica.visibleHighWatermark) break;
-    // A batch comes whole: one more of this size would be read in vain.
+    // Batches are never split, so another batch of this size would be read and then discarded.
     if (batches.at(-1)!.sizeBytes > Math.max(maxBytes - bytes, LIMITS.smallRequestBytesMax)) break;
-    // The bucket may be slow or fail: what is there should not wait for it.
-    if (replica.past && next < replica.past.localStartOffset) break;
+    // The object store may be slow or unavailable. Return the data read so far instead of waiting for it.
+    if (replica.remote && next < replica.remote.localStartOffset) break;
     const read = readVisible(replica, next, maxBytes - bytes);
     const more = read instanceof Promise ? await read : read;
     if (more.length === 0 || more[0]!.sizeBytes > maxBytes - bytes) break;
@@ -353,18 +367,18 @@ function startOf(start: StartOffset, replica: Replica): Offset {
   return start === "latest" ? replica.visibleHighWatermark : start;
 }
 
-/** How much a waiting fetch could be given, counted without reading again what was counted before. */
+/** Counts the bytes available to a delayed fetch incrementally, without rereading batches that were already counted. */
 
-/** A partition, and what the fetch has read of it. */
+/** A partition of a delayed fetch, with the batches read so far. */
 export interface AwaitedPartition {
   readonly replica: Replica;
   readonly offset: Offset;
-  /** What the fetch takes of it at most. */
+  /** The fetch's byte limit for this partition. */
   readonly maxBytes: number;
   readonly batches: readonly RecordBatch[];
 }
 
-interface Counted {
+interface PartitionProgress {
   readonly replica: Replica;
   readonly maxBytes: number;
   next: Offset;
@@ -372,7 +386,7 @@ interface Counted {
 }
 
 export class AccumulatedBytes {
-  readonly #partitions: readonly Counted[];
+  readonly #partitions: readonly PartitionProgress[];
 
   constructor(partitions: readonly AwaitedPartition[]) {
     this.#partitions = partitions.map(({ replica, offset, maxBytes, batches }) => {
@@ -382,18 +396,18 @@ export class AccumulatedBytes {
     });
   }
 
-  /** Whether `minBytes` are there by now, or a partition cannot be read any more. */
+  /** Returns true if `minBytes` are now available, or if a partition can no longer be read. */
   async reach(minBytes: number): Promise<boolean> {
     let missing = minBytes;
     for (const { bytes } of this.#partitions) missing -= bytes;
     for (const partition of this.#partitions) {
       const { replica } = partition;
       while (missing > 0 && partition.bytes < partition.maxBytes) {
-        // No batch is smaller: the next one is enough, whatever its size.
+        // Every batch is at least this large, so the next one is sufficient without reading it.
         if (missing <= BATCH_HEADER_BYTES && partition.next < replica.visibleHighWatermark) return true;
         const before = partition.bytes;
         try {
-          // At the high watermark it reads nothing, and fails when the partition is gone.
+          // A read at the high watermark returns nothing, but still fails if the partition was deleted.
           const read = readVisible(replica, partition.next, Math.min(missing, partition.maxBytes - before));
           count(partition, read instanceof Promise ? await read : read);
         } catch {
@@ -407,13 +421,13 @@ export class AccumulatedBytes {
   }
 }
 
-/** Adds what was read, as far as the fetch can take it, and gives its memory back. */
-function count(partition: Counted, batches: readonly RecordBatch[]): void {
+/** Counts the batches, up to the partition's byte limit, and releases their buffers. */
+function count(partition: PartitionProgress, batches: readonly RecordBatch[]): void {
   let bytes = partition.bytes;
-  for (const { sizeBytes, endOffset, refCount: lease } of batches) {
+  for (const { sizeBytes, endOffset, refCount } of batches) {
     bytes += sizeBytes;
     partition.next = endOffset;
-    lease?.release();
+    refCount?.release();
   }
   partition.bytes = Math.min(bytes, partition.maxBytes);
 }

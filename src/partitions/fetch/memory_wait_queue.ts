@@ -8,21 +8,24 @@ interface WaitingRead {
 }
 
 /**
- * Reads that wait for memory, in the order in which they came. They go on one at a time, each with an answer of ordinary
- * size. Else, when hundreds of stalled clients are cut, as many reads would begin at once: they would
- * hold the event loop for seconds, and bring in whole batches before any of them is counted.
+ * A FIFO queue of reads that wait for memory. Reads are admitted one at a time, each limited to the default fetch size.
+ * Otherwise, disconnecting hundreds of stalled clients would start as many reads concurrently, which would block the
+ * event loop for seconds and load entire batches before any of them is accounted for.
  */
 export class MemoryWaitQueue {
   readonly #clock: Clock;
-  readonly #take: (wantedBytes: number) => number | null;
+  readonly #reserve: (wantedBytes: number) => number | null;
   readonly #waiting = new Set<WaitingRead>();
   #isPausing = false;
   #cancelPause: Cancel | null = null;
 
-  /** `take` grants bytes; null: there is no room now, and `admit` is called when there may be. */
-  constructor(clock: Clock, take: (wantedBytes: number) => number | null) {
+  /**
+   * `reserve` returns the granted bytes, or null if no memory is available. The owner calls `admit` when memory is
+   * released.
+   */
+  constructor(clock: Clock, reserve: (wantedBytes: number) => number | null) {
     this.#clock = clock;
-    this.#take = take;
+    this.#reserve = reserve;
   }
 
   get isEmpty(): boolean {
@@ -40,16 +43,16 @@ export class MemoryWaitQueue {
   admit(): void {
     if (this.isEmpty || this.#isPausing) return;
     const read = this.#waiting.values().next().value!;
-    // Already now: to take memory may call this again.
+    // Set the flag first, because reserving memory can call this method reentrantly.
     this.#isPausing = true;
-    const bytes = this.#take(read.wantedBytes);
+    const bytes = this.#reserve(read.wantedBytes);
     if (bytes === null) return void (this.#isPausing = false);
     this.#waiting.delete(read);
     read.grant(bytes);
     this.#cancelPause = this.#clock.after(LIMITS.waitingReadMsMax, () => this.onRead());
   }
 
-  /** A read is over. The next one begins when others have had the event loop. */
+  /** Called when a read has finished. Admits the next one after yielding to the event loop. */
   onRead(): void {
     if (this.#cancelPause === null) return;
     this.#cancelPause();

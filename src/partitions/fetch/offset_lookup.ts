@@ -9,12 +9,12 @@ import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { EpochEnd, ListedOffset, OffsetSpec } from "../types.ts";
 
-/** Finding offsets in a partition that this node leads: by time, at its ends, by leader epoch. */
+/** Offset lookups in a partition that this node leads: by timestamp, earliest and latest, and by leader epoch. */
 
-/** Above every time that a record can have. */
+/** Greater than any valid record timestamp. */
 const TIMESTAMP_END: TimestampMs = Number.MAX_SAFE_INTEGER;
 
-/** What `spec` means in this partition; null where there is no such record. */
+/** Resolves `spec` to an offset, or to null if no record matches. */
 export async function lookUpOffset(
   replica: Replica,
   spec: OffsetSpec,
@@ -24,7 +24,7 @@ export async function lookUpOffset(
   if (spec === "latest") {
     return { ...endAt(replica, replica.highWatermark), offset: replica.visibleHighWatermark };
   }
-  const { past } = replica;
+  const { remote: past } = replica;
   if (spec === "earliest-local") return endAt(replica, past?.localStartOffset ?? replica.startOffset);
   if (past) {
     await past.whenKnown();
@@ -46,8 +46,8 @@ export function lookUpEpochEnd(replica: Replica, epoch: Epoch): EpochEnd | null 
 }
 
 /**
- * Holds the leader epoch that a client knows against the partition's (KIP-320): an older one means that it looks at an
- * earlier leader, a newer one that we do not know yet who leads. Negative or absent: the client knows none.
+ * Compares the client's leader epoch with the partition's (KIP-320). An older epoch means that the client's metadata is
+ * stale, and a newer one that this node's is. A negative or undefined epoch skips the check.
  */
 export function checkEpoch(replica: Replica, currentEpoch: Epoch | undefined): void {
   if (currentEpoch === undefined || currentEpoch < 0 || currentEpoch === replica.epoch) return;
@@ -60,7 +60,7 @@ export function checkEpoch(replica: Replica, currentEpoch: Epoch | undefined): v
 
 function endAt(replica: Replica, offset: Offset): ListedOffset {
   const epoch = replica.epochAt(offset);
-  // An empty log has no epoch yet, its leader has: as Kafka's, which notes it before the first record.
+  // An empty log has no epoch, so report the leader's. Kafka also records the epoch before the first record.
   return { offset, timestamp: -1, epoch: epoch < 0 ? replica.epoch : epoch };
 }
 
@@ -75,12 +75,13 @@ async function firstAtOrAfter(
     if (batch === null) return null;
     const found = await recordAt(batch, timestamp, from, compression);
     if (found !== null) return found;
-    // The batch's newest record lies below the log start, or its header says more than its records: on to the next.
+    // The batch's newest record is below the log start offset, or its header overstates the maximum timestamp. Try the
+    // next batch.
     from = batch.endOffset;
   }
 }
 
-/** The largest time that a batch claims, by halving what it can be: each step is a look into the time indexes. */
+/** Finds the largest timestamp in any batch header by binary search. Each step is one time index lookup. */
 async function newestTimestamp(replica: Replica): Promise<TimestampMs | null> {
   const has = async (timestamp: TimestampMs): Promise<boolean> => (await replica.batchForTimestamp(timestamp)) !== null;
   if (!(await has(0))) return null;
@@ -94,7 +95,7 @@ async function newestTimestamp(replica: Replica): Promise<TimestampMs | null> {
   return low;
 }
 
-/** The first record of a batch at or after a time and an offset, or null. */
+/** Returns the first record of the batch at or after both `timestamp` and `startOffset`, or null. */
 async function recordAt(
   batch: RecordBatch,
   timestamp: TimestampMs,
@@ -113,14 +114,15 @@ async function recordAt(
   return found === undefined ? null : { offset: found.offset, timestamp: found.timestamp, epoch: batch.leaderEpoch };
 }
 
-/** Removes everything before `offset`, which must be committed; the new log start offset. */
+/** Deletes all records before `offset`, which must not exceed the high watermark. Returns the new log start offset. */
 export async function deleteRecordsBefore(replica: Replica, offset: Offset): Promise<Offset> {
   assertLeads(replica);
   const { highWatermark, visibleHighWatermark, startOffset } = replica;
   if (!(Number.isSafeInteger(offset) && offset >= 0 && offset <= highWatermark)) {
     throw new SentinelError(
       "offset_out_of_range",
-      `Cannot delete before ${offset}: ${replica.topic}-${replica.partition} holds ${startOffset} to ${visibleHighWatermark}`,
+      `Cannot delete records before offset ${offset}: ${replica.topic}-${replica.partition} has offsets ` +
+        `${startOffset} to ${visibleHighWatermark}`,
       { facts: { earliest: startOffset, tail: visibleHighWatermark } },
     );
   }

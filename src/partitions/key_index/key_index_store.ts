@@ -1,4 +1,7 @@
-/** One partition's index in a key-value store: key → offset of the key's newest record, and how far it has come. */
+/**
+ * Stores one partition's key index in a key-value store: the offset of each key's latest record, and the applied
+ * offset.
+ */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
@@ -11,7 +14,7 @@ import { WriteBatch } from "../../storage/write_batch.ts";
 
 const OFFSET_BYTES = 8;
 
-/** Changes of one step. */
+/** The index changes of one atomic write. */
 export class KeyIndexChanges {
   readonly batch = new WriteBatch();
   readonly #keys: PartitionKeys;
@@ -25,7 +28,7 @@ export class KeyIndexChanges {
     return this.batch.count;
   }
 
-  /** A key that is deleted has no entry: the index grows with the keys that there are, not with those that there were. */
+  /** A tombstone deletes the entry, so the index size depends only on the live keys. */
   add(key: Uint8Array, offset: Offset, isTombstone: boolean): void {
     const entry = this.#keys.keyIndexEntry(indexedKey(key));
     if (isTombstone) {
@@ -46,13 +49,13 @@ export class KeyIndexStore {
     this.#keys = keys;
   }
 
-  /** Null when there is no index, or none that can be read. */
+  /** Returns null if there is no index or its state cannot be decoded. */
   async load(): Promise<KeyIndexState | null> {
     const bytes = await this.#store.get(this.#keys.keyIndexState);
     return bytes === null ? null : decodeKeyIndexState(bytes);
   }
 
-  /** Where the newest record of a key is, as of the state; null for none. */
+  /** Returns the offset of the key's latest record as of the applied offset, or null. */
   async find(key: Uint8Array): Promise<Offset | null> {
     const value = await this.#store.get(this.#keys.keyIndexEntry(indexedKey(key)));
     return value === null ? null : offsetOf(value);
@@ -63,24 +66,28 @@ export class KeyIndexStore {
   }
 
   /**
-   * Entries and state in one atomic write: after a crash the index is that of its state's offset, whatever of the last
-   * steps the store has kept.
+   * Writes the entries and the state atomically. After a crash, the entries therefore match the stored applied offset,
+   * however many of the last writes were lost.
    */
   async write({ batch }: KeyIndexChanges, state: KeyIndexState): Promise<void> {
     batch.put(this.#keys.keyIndexState, encodeKeyIndexState(state));
     await this.#store.write(batch);
   }
 
-  /** The state is removed first. Entries that a crash leaves then have no state, and are cleared before use. */
+  /** Removes the state first. Any entries that a crash leaves behind then have no state, and are cleared before use. */
   async clear(): Promise<void> {
     await this.#store.deleteRange(this.#keys.keyIndex);
   }
 
   /**
-   * Removes entries below `startOffset` from `from` on: their records were trimmed. One bounded step; returns where the
-   * next one begins, null at the end, and how many entries it kept.
+   * Runs one bounded step of garbage collection: starting at key `from`, removes entries below `startOffset`, whose
+   * records were trimmed. Returns the key at which the next step starts (null at the end) and the number of entries
+   * retained.
    */
-  async sweep(startOffset: Offset, from: Uint8Array | null): Promise<{ next: Uint8Array | null; kept: number }> {
+  async collectGarbage(
+    startOffset: Offset,
+    from: Uint8Array | null,
+  ): Promise<{ next: Uint8Array | null; kept: number }> {
     const range = this.#keys.keyIndexEntries;
     const scan = this.#store.scan(from === null ? range : { ...range, from });
     const batch = new WriteBatch();
@@ -107,42 +114,45 @@ export class KeyIndexStore {
 
 function offsetOf(value: Uint8Array): Offset {
   if (value.length !== OFFSET_BYTES) {
-    throw new SentinelError("storage_error", `An entry of the index of keys has ${value.length} bytes`);
+    throw new SentinelError(
+      "storage_error",
+      `Corrupt key index entry: it has ${value.length} bytes, expected ${OFFSET_BYTES}`,
+    );
   }
   return int64At(value, 0);
 }
 
 /**
- * How an index names a record's key. A store bounds its keys and Kafka does not, so a long key is named by its SHA-256:
- * whoever chooses keys cannot make two of them share a name, and a lookup holds the record's key against the wanted one
- * all the same.
+ * The encoding of a record key in the index. The store limits key sizes and Kafka does not, so a long key is replaced
+ * by its SHA-256. Clients cannot construct collisions, and a lookup still compares the record's key with the requested
+ * one.
  *
- *   0  form u8      0: the key itself follows; 1: its SHA-256
+ *   0  format u8    0: the key itself follows; 1: its SHA-256
  *   1  key or hash
  */
 
-const WHOLE = 0;
+const VERBATIM = 0;
 const HASHED = 1;
 
 export function indexedKey(key: Uint8Array): Uint8Array {
-  const isComplete = key.length <= LIMITS.keyIndexKeyBytesMax;
-  const content = isComplete ? key : sha256(key);
-  const named = new Uint8Array(1 + content.length);
-  named[0] = isComplete ? WHOLE : HASHED;
-  named.set(content, 1);
-  return named;
+  const isVerbatim = key.length <= LIMITS.keyIndexKeyBytesMax;
+  const content = isVerbatim ? key : sha256(key);
+  const encoded = new Uint8Array(1 + content.length);
+  encoded[0] = isVerbatim ? VERBATIM : HASHED;
+  encoded.set(content, 1);
+  return encoded;
 }
 
 /**
- * How far an index has come, as it lies in the store beside the entries, written with them in one step:
+ * The index state, which is stored with the entries and written atomically with them:
  *
  *   0   version u8           1
- *   1   appliedOffset i64    all committed records below it are in the index
- *   9   baseOffset i64       of the batch that holds the record before it; −1: none was applied
+ *   1   appliedOffset i64    all committed records below it are indexed
+ *   9   baseOffset i64       of the last applied batch; -1 if there is none
  *   17  crc u32              of that batch
  *
- * The batch is what proves that the index belongs to this log and not to one that lost its end and grew again: offsets
- * alone would agree.
+ * The batch's checksum proves that the index belongs to this log. Offsets alone would also match a log that lost its
+ * tail and then grew again.
  */
 
 export interface AppliedBatch {
@@ -173,7 +183,7 @@ export function encodeKeyIndexState({ appliedOffset, lastBatch }: KeyIndexState)
   return bytes;
 }
 
-/** Null for anything else: then the index is built anew. */
+/** Returns null for an invalid state, which causes the index to be rebuilt. */
 export function decodeKeyIndexState(bytes: Uint8Array): KeyIndexState | null {
   if (bytes.length !== STATE_BYTES || bytes[0] !== VERSION) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, STATE_BYTES);

@@ -1,23 +1,24 @@
 /**
- * The indexes of keys of all compacted topics: a partition gets one when somebody first looks for a key in it, and has it
- * from then on, also after a restart, until its topic is deleted or no longer compacted.
+ * Manages the key indexes of all compacted topics. A partition's index is created by the first key lookup, and is
+ * maintained across restarts until the topic is deleted or no longer compacted.
  *
- * - The value stays in the log. The index leads to a record, and what is read there must have the key, else the index
- *   is built anew: a defect of the index costs time, not a wrong answer. Nor is anything stored twice.
- * - A background reader follows the committed log, woken by the high watermark; keys and applied offset are one atomic
- *   write. It waits for no sync: a crash takes the index back to an older state of itself, from which it reads on.
- *   A crash can also take the log back behind the index (`os`, `interval`). So at a start, before anything
- *   is appended, the applied offset is held against the log's end; and since a tree may be unreadable at that start
- *   and readable at the next, the batch below the applied offset must be the one that was applied, by its checksum.
- * - A lookup waits until the index has reached the high watermark of its start: whoever was told that a record is
- *   stored finds it. How far the index is, is told in the 503.
- * - Between the index's answer and the read of the record, compaction may take it. It does so only when there is a
- *   newer one below the high watermark of that moment; so the lookup waits for the index once more. When the index has
- *   read on and knows no newer one, that was a tombstone which is gone already.
- * - A deleted key has no entry. Entries of trimmed records are removed by a walk over the index, when as many keys
- *   were written as it had at the last walk: the index is at most about twice as large as it must be.
- * - An index exists from the first lookup on: it costs a read of the log and space, and most compacted topics are
- *   never asked. Long keys are named by their SHA-256, since a store bounds its keys and Kafka does not.
+ * - The index stores only offsets, so values are not stored twice. A lookup reads the record from the log and verifies
+ *   its key, and a mismatch triggers a rebuild. A bug in the index therefore costs time but cannot return the wrong
+ *   record.
+ * - A background task follows the committed log and wakes when the high watermark advances. It writes the keys and the
+ *   applied offset atomically and without fsync, so a crash reverts the index to an earlier consistent state, from
+ *   which it resumes. With durability `os` or `interval`, a crash can also leave the log shorter than the index. The
+ *   applied offset is therefore compared with the log end at startup, before any append. Because the LSM store may be
+ *   unreadable at that startup and readable at the next, the checksum of the last applied batch must also match.
+ * - A lookup waits until the index has reached the high watermark from the time of the request, so a client always
+ *   finds a record that was acknowledged. If the wait times out, the 503 response reports the progress of the index.
+ * - Compaction can remove a record between the index lookup and the log read, but only if a newer record exists below
+ *   the current high watermark. The lookup then waits for the index again. If the index catches up and has no newer
+ *   record, that record was a tombstone that compaction has also removed.
+ * - A deleted key has no entry. Entries of trimmed records are garbage collected by a scan, which runs once as many
+ *   keys have been written as the previous scan retained. The index is thus at most about twice its minimum size.
+ * - Indexes are created lazily because each costs a full log read and disk space, and most compacted topics are never
+ *   queried by key. Long keys are stored as their SHA-256, because the store limits key sizes and Kafka does not.
  */
 import { unreachable } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
@@ -40,32 +41,32 @@ import { PartitionIndex } from "./partition_index.ts";
 
 export interface KeyIndexesOptions {
   readonly topics: TopicRegistry;
-  /** Where indexes are kept. */
-  readonly tree: Pick<SharedLsmStore, "existing" | "store" | "generation">;
+  /** The LSM store that holds the indexes. */
+  readonly lsm: Pick<SharedLsmStore, "existing" | "store" | "generation">;
   readonly partitioner: PartitionerName;
   readonly counters: BrokerCounters;
-  /** Told what no request can be answered with. */
+  /** Receives background errors that belong to no request. */
   readonly onError: (error: SentinelError) => void;
 }
 
-/** One partition of one incarnation of a topic. */
-interface Row {
+/** The index of one partition of one topic incarnation. */
+interface IndexEntry {
   readonly topicId: string;
   readonly topic: string;
   readonly partition: PartitionId;
-  /** Null: the partition is offline, and its index waits for the day when it is not. */
+  /** Null while the partition is offline. The stored index is retained until it is back online. */
   readonly index: PartitionIndex | null;
-  /** Of the LSM store that the index was opened in. */
+  /** The generation of the LSM store in which the index was opened. */
   readonly generation: number;
 }
 
 export class KeyIndexes implements KeysApi {
   readonly #platform: Pick<Platform, "clock" | "compression">;
   readonly #options: KeyIndexesOptions;
-  readonly #feeds = new Semaphore(LIMITS.keyIndexFeedsMax);
+  readonly #updateSlots = new Semaphore(LIMITS.keyIndexFeedsMax);
   readonly #reads = new Semaphore(LIMITS.keyLookupReadsMax);
-  /** By topic id and partition. */
-  readonly #rows = new Map<string, Row>();
+  /** Keyed by topic id and partition. */
+  readonly #entries = new Map<string, IndexEntry>();
   /** Indexes that are being removed; a new index of the same partition waits for the removal. */
   readonly #removals = new Map<string, Promise<void>>();
   readonly #lookups = new Set<KeyLookupTask>();
@@ -77,18 +78,18 @@ export class KeyIndexes implements KeysApi {
   }
 
   /**
-   * Takes up the indexes that there are; those of topics that are no longer compacted are removed. Called at a start,
-   * before anything is appended. A lookup reports the failure of its index.
+   * Resumes the stored indexes, and removes those of topics that are no longer compacted. Must be called at startup,
+   * before any append. If an index fails to open, the next lookup reports the error.
    */
   async resume(): Promise<void> {
-    if (this.#options.tree.existing === null) return;
+    if (this.#options.lsm.existing === null) return;
     for (const topic of [...this.#options.topics.values()]) {
       if (isInternalTopic(topic.entry.name)) continue;
       for (const replica of topic.replicas) await this.#resume(topic, replica);
     }
   }
 
-  /** Where the newest record of the key is. Fails as `lookUp` would. */
+  /** Returns the partition in which to look up the key. Throws the same validation errors as `lookUp`. */
   partitionOf({ topic, key, partition }: KeyLookupRequest): PartitionId {
     return partition ?? this.#partitionOf(this.#compactedTopic(topic), key);
   }
@@ -103,46 +104,46 @@ export class KeyIndexes implements KeysApi {
   }
 
   /** Removes the indexes of topics that were deleted or are no longer compacted, in the background. */
-  removeUnwanted(): void {
+  removeObsolete(): void {
     const { topics } = this.#options;
-    for (const [id, row] of [...this.#rows]) {
-      const topic = topics.get(row.topic);
-      if (topic?.entry.topicId === row.topicId && topic.settings.isCompacted) continue;
-      this.#rows.delete(id);
-      this.#remove(id, row);
+    for (const [id, indexEntry] of [...this.#entries]) {
+      const topic = topics.get(indexEntry.topic);
+      if (topic?.entry.topicId === indexEntry.topicId && topic.settings.isCompacted) continue;
+      this.#entries.delete(id);
+      this.#remove(id, indexEntry);
     }
   }
 
   progress(): KeyIndexProgress[] {
-    const rows: KeyIndexProgress[] = [];
-    for (const { topic, partition, index } of this.#rows.values()) {
+    const progress: KeyIndexProgress[] = [];
+    for (const { topic, partition, index } of this.#entries.values()) {
       if (index === null) continue;
-      rows.push({
+      progress.push({
         topic,
         partition,
         appliedOffset: index.appliedOffset,
         highWatermark: index.replica.visibleHighWatermark,
       });
     }
-    return rows.sort((left, right) =>
+    return progress.sort((left, right) =>
       left.topic < right.topic ? -1 : left.topic > right.topic ? 1 : left.partition - right.partition
     );
   }
 
-  /** Ends all lookups and begins nothing more. */
+  /** Cancels all lookups and stops the indexes. */
   stop(): void {
-    this.#stopped ??= new SentinelError("shutting_down", "The broker is stopping");
-    for (const run of [...this.#lookups]) run.end(this.#stopped);
-    for (const { index } of this.#rows.values()) void index?.close(this.#stopped);
+    this.#stopped ??= new SentinelError("shutting_down", "The broker is shutting down");
+    for (const task of [...this.#lookups]) task.cancel(this.#stopped);
+    for (const { index } of this.#entries.values()) void index?.close(this.#stopped);
   }
 
-  /** Resolves when nothing uses the store any more; asked after `stop`. */
+  /** Resolves when the store is no longer in use. Call `stop` first. */
   get ended(): Promise<void> {
-    const closing = [...this.#rows.values()].map(({ index }) => index?.close(this.#stopped!));
+    const closing = [...this.#entries.values()].map(({ index }) => index?.close(this.#stopped!));
     return Promise.all([...closing, ...this.#removals.values()]).then(() => {});
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   async #lookUp(request: KeyLookupRequest): Promise<KeyLookup> {
     const { key, waitMs, onWait } = request;
@@ -152,20 +153,20 @@ export class KeyIndexes implements KeysApi {
     const replica = replicaOf(topic, partition);
     assertLeads(replica);
     if (this.#lookups.size >= LIMITS.keyLookupWaitsMax) {
-      const detail = `${this.#lookups.size} lookups by key are under way, which is the limit`;
+      const detail = `Too many key lookups in flight: the limit of ${LIMITS.keyLookupWaitsMax} has been reached`;
       throw new SentinelError("overloaded", detail, { facts: { limit: LIMITS.keyLookupWaitsMax } });
     }
     const index = this.#indexOf(topic, replica);
-    const run = new KeyLookupTask({ ...this.#platform, index, key, waitMs, reads: this.#reads });
-    this.#lookups.add(run);
+    const task = new KeyLookupTask({ ...this.#platform, index, key, waitMs, reads: this.#reads });
+    this.#lookups.add(task);
     try {
-      if (run.isWaiting && waitMs > 0) onWait?.(() => run.end());
-      const found = await run.run();
+      if (task.isWaiting && waitMs > 0) onWait?.(() => task.cancel());
+      const found = await task.run();
       this.#options.counters.keyLookups += 1;
       if (found.record !== null) this.#options.counters.keyLookupsFound += 1;
       return { topicId: topic.entry.topicId, partition, ...found };
     } finally {
-      this.#lookups.delete(run);
+      this.#lookups.delete(task);
     }
   }
 
@@ -176,11 +177,11 @@ export class KeyIndexes implements KeysApi {
     if (topic.settings.isCompacted) return topic;
     throw new SentinelError(
       "topic_not_compacted",
-      `The topic ${name} has no compact in its cleanup.policy: only a compacted topic keeps the newest record of each key`,
+      `The topic ${name} is not compacted. Key lookups require compact in its cleanup.policy`,
     );
   }
 
-  /** Where this broker puts records with the key that name no partition. */
+  /** Returns the partition that the broker's partitioner assigns to the key. */
   #partitionOf({ entry }: Topic, key: Uint8Array): PartitionId {
     switch (this.#options.partitioner) {
       case "murmur2":
@@ -191,7 +192,8 @@ export class KeyIndexes implements KeysApi {
         if (entry.partitions === 1) return 0;
         throw new SentinelError(
           "invalid_parameter",
-          `The partitioner round-robin does not go by keys, and ${entry.name} has ${entry.partitions} partitions: name one`,
+          `Specify a partition: the round-robin partitioner ignores keys, and ${entry.name} has ` +
+            `${entry.partitions} partitions`,
         );
       default:
         return unreachable(this.#options.partitioner);
@@ -202,7 +204,7 @@ export class KeyIndexes implements KeysApi {
     const { entry, settings } = topic;
     const { partition } = replica;
     const id = idOf(topic, partition);
-    const { generation } = this.#options.tree;
+    const { generation } = this.#options.lsm;
     const isOffline = replica instanceof OfflineReplica;
     const index = isOffline ? null : this.#newIndex(topic, replica);
     try {
@@ -211,28 +213,28 @@ export class KeyIndexes implements KeysApi {
         : await index.check();
       if (!exists) return;
     } catch (thrown) {
-      // Damage, of the log or of the store: the next lookup tries again.
+      // The log or the store is corrupt. The next lookup retries.
       this.#options.onError(asSentinelError(thrown));
       return;
     }
-    const row: Row = { topicId: entry.topicId, topic: entry.name, partition, index, generation };
-    if (!settings.isCompacted) return this.#remove(id, row);
-    this.#rows.set(id, row);
+    const indexEntry: IndexEntry = { topicId: entry.topicId, topic: entry.name, partition, index, generation };
+    if (!settings.isCompacted) return this.#remove(id, indexEntry);
+    this.#entries.set(id, indexEntry);
     index?.start();
   }
 
   #indexOf(topic: Topic, replica: Replica): PartitionIndex {
     const id = idOf(topic, replica.partition);
-    const known = this.#rows.get(id);
-    const { generation } = this.#options.tree;
-    if (known !== undefined && known.index !== null) {
-      if (known.index.replica === replica && known.generation === generation) return known.index;
+    const existing = this.#entries.get(id);
+    const { generation } = this.#options.lsm;
+    if (existing !== undefined && existing.index !== null) {
+      if (existing.index.replica === replica && existing.generation === generation) return existing.index;
       // The replica or the store was rebuilt, or the partition was reassigned away and back.
-      this.#remove(id, known);
+      this.#remove(id, existing);
     }
     const index = this.#newIndex(topic, replica);
     const { topicId, name } = topic.entry;
-    this.#rows.set(id, { topicId, topic: name, partition: replica.partition, index, generation });
+    this.#entries.set(id, { topicId, topic: name, partition: replica.partition, index, generation });
     index.start();
     return index;
   }
@@ -242,7 +244,7 @@ export class KeyIndexes implements KeysApi {
       ...this.#platform,
       replica,
       openStore: () => this.#openStore(topic, replica.partition),
-      turns: this.#feeds,
+      updateSlots: this.#updateSlots,
       counters: this.#options.counters,
       onFailure: this.#options.onError,
     });
@@ -250,15 +252,15 @@ export class KeyIndexes implements KeysApi {
 
   async #openStore(topic: Topic, partition: PartitionId): Promise<KeyIndexStore> {
     await this.#removals.get(idOf(topic, partition));
-    return new KeyIndexStore(await this.#options.tree.store(), keysOf(topic.entry.topicId, partition));
+    return new KeyIndexStore(await this.#options.lsm.store(), keysOf(topic.entry.topicId, partition));
   }
 
-  #remove(id: string, { topicId, topic, partition, index }: Row): void {
+  #remove(id: string, { topicId, topic, partition, index }: IndexEntry): void {
     const removal = this.#clear(topicId, partition, index).catch((thrown: unknown) => {
       const error = asSentinelError(thrown);
       const name = partitionName(topic, partition);
       this.#options.onError(
-        new SentinelError(error.code, `The index of keys of ${name} cannot be removed: ${error.message}`, {
+        new SentinelError(error.code, `Failed to remove the key index of ${name}: ${error.message}`, {
           cause: error,
         }),
       );
@@ -270,7 +272,7 @@ export class KeyIndexes implements KeysApi {
 
   async #clear(topicId: string, partition: PartitionId, index: PartitionIndex | null): Promise<void> {
     await index?.close(new SentinelError("topic_not_compacted", "The topic was deleted or is no longer compacted"));
-    const store = this.#options.tree.existing;
+    const store = this.#options.lsm.existing;
     if (store !== null) await new KeyIndexStore(store, keysOf(topicId, partition)).clear();
   }
 }

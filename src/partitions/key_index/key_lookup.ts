@@ -1,7 +1,7 @@
 /**
- * One lookup: waits until the index has reached the high watermark of the lookup's start, asks it where the key's newest
- * record is, and reads that record from the log. The record is believed, not the index: it must be at that offset and
- * have that key.
+ * One key lookup. It waits until the index has reached the high watermark from the time of the request, looks up the
+ * offset of the key's latest record, and reads that record from the log. The log is authoritative: the record must be
+ * at that offset and have that key.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type Offset, partitionName } from "../../base/ids.ts";
@@ -21,11 +21,11 @@ export interface KeyLookupOptions {
   readonly waitMs: number;
   readonly clock: Clock;
   readonly compression: Compression;
-  /** Where the reads of all lookups wait for their turn. */
+  /** Limits the concurrent log reads of all lookups. */
   readonly reads: Semaphore;
 }
 
-/** The newest record of the key, or null, as of `highWatermark`. */
+/** The key's latest record as of `highWatermark`, or null. */
 export interface FoundRecord {
   readonly record: StoredRecord | null;
   readonly highWatermark: Offset;
@@ -34,10 +34,10 @@ export interface FoundRecord {
 export class KeyLookupTask {
   readonly #options: KeyLookupOptions;
   readonly #name: string;
-  /** What the answer must count. */
+  /** The result must reflect every record below this offset. */
   #target: Offset;
   #wait: IndexWait | null = null;
-  #ended: SentinelError | null = null;
+  #cancelReason: SentinelError | null = null;
 
   constructor(options: KeyLookupOptions) {
     this.#options = options;
@@ -50,19 +50,19 @@ export class KeyLookupTask {
     return this.#options.index.appliedOffset < this.#target;
   }
 
-  /** Ends the wait, now or when it would begin: the lookup fails with `error`, or with how far the index has come. */
-  end(error: SentinelError = this.#behind()): void {
-    this.#ended ??= error;
-    this.#wait?.cancel(this.#ended);
+  /** Cancels the current or next wait. The lookup fails with `error`, which defaults to `key_index_behind`. */
+  cancel(error: SentinelError = this.#indexBehindError()): void {
+    this.#cancelReason ??= error;
+    this.#wait?.cancel(this.#cancelReason);
   }
 
   async run(): Promise<FoundRecord> {
     const { clock, waitMs } = this.#options;
     if (waitMs <= 0) {
-      if (this.isWaiting) this.end();
+      if (this.isWaiting) this.cancel();
       return await this.#find();
     }
-    const cancelTimer = clock.after(waitMs, () => this.end());
+    const cancelTimer = clock.after(waitMs, () => this.cancel());
     try {
       return await this.#find();
     } finally {
@@ -79,23 +79,24 @@ export class KeyLookupTask {
       const offset = await index.find(key);
       if (generation !== index.generation) continue;
       const isTrimmed = offset !== null && offset < index.replica.startOffset;
-      // Not in the log, and no newer one in the index that has read on since: a tombstone came, and was compacted away.
+      // If the record is missing from the log and the index has caught up without finding a newer one, it was
+      // superseded by a tombstone that compaction has since removed.
       if (offset === null || isTrimmed || offset === missing) return { record: null, highWatermark: this.#target };
       const record = await this.#options.reads.run(() => this.#read(offset));
       if (record !== null) return { record, highWatermark: this.#target };
       if (generation !== index.generation) continue;
-      // Compaction takes a record when there is a newer one, which lies below the high watermark of now.
+      // Compaction removes a record only if a newer one exists below the current high watermark.
       missing = offset;
       this.#target = index.replica.visibleHighWatermark;
     }
-    throw this.#behind();
+    throw this.#indexBehindError();
   }
 
   async #untilReached(): Promise<void> {
     const { index } = this.#options;
     const wait = index.waitFor(this.#target);
     if (wait === null) return;
-    if (this.#ended !== null) wait.cancel(this.#ended);
+    if (this.#cancelReason !== null) wait.cancel(this.#cancelReason);
     this.#wait = wait;
     try {
       await wait.reached;
@@ -104,7 +105,7 @@ export class KeyLookupTask {
     }
   }
 
-  /** The key's record at `offset`; null when there is none any more, or another. */
+  /** Reads the key's record at `offset`. Returns null if that record was removed or has a different key. */
   async #read(offset: Offset): Promise<StoredRecord | null> {
     const { index, key, compression } = this.#options;
     const { replica } = index;
@@ -121,7 +122,7 @@ export class KeyLookupTask {
       record = records[0];
     } catch (thrown) {
       if (offset < replica.startOffset) return null;
-      throw this.#unreadable(offset, asSentinelError(thrown));
+      throw this.#readError(offset, asSentinelError(thrown));
     }
     if (record === undefined || record.offset !== offset) return null;
     if (record.key !== null && record.value !== null && compareBytes(record.key, key) === 0) return record;
@@ -129,19 +130,19 @@ export class KeyLookupTask {
     return null;
   }
 
-  #unreadable(offset: Offset, error: SentinelError): SentinelError {
+  #readError(offset: Offset, error: SentinelError): SentinelError {
     if (error.code === "shutting_down" || error.code === "unknown_topic") return error;
     const detail = `The record at offset ${offset} of ${this.#name} cannot be read: ${error.message}`;
     return new SentinelError("storage_error", detail, { cause: error });
   }
 
-  #behind(): SentinelError {
+  #indexBehindError(): SentinelError {
     const { index } = this.#options;
     const { partition } = index.replica;
     const appliedOffset = Math.max(0, index.appliedOffset);
     return new SentinelError(
       "key_index_behind",
-      `The index of keys of ${this.#name} has come to offset ${appliedOffset} of ${this.#target}; ask again`,
+      `The key index of ${this.#name} has reached offset ${appliedOffset} of ${this.#target}. Retry shortly`,
       { facts: { partition, appliedOffset, highWatermark: this.#target } },
     );
   }

@@ -1,9 +1,10 @@
 /**
- * The index of one partition at work: it follows the committed log in the background, step by step, and tells those who
- * wait how far it has come.
+ * Maintains the key index of one partition. It follows the committed log incrementally in the background, and notifies
+ * waiting lookups as it advances.
  *
- * It never says more than the log: an index that lies beyond the log's end, or whose last batch is not the log's, is
- * built anew. It is never silently behind: a lookup waits until it has reached the high watermark of that moment.
+ * The index is never ahead of the log: if it extends beyond the log end, or its last batch does not match the log, it
+ * is rebuilt. It is never silently stale: a lookup waits until the index has reached the high watermark from the time
+ * of the request.
  */
 import { assert } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
@@ -21,21 +22,21 @@ import { appliedBatch, type KeyIndexChanges, type KeyIndexState, type KeyIndexSt
 
 export interface PartitionIndexOptions {
   readonly replica: Replica;
-  /** Asked when the index begins, and again after a failure. */
+  /** Called when the index starts, and again after a failure. */
   readonly openStore: () => Promise<KeyIndexStore>;
   readonly clock: Clock;
   readonly compression: Compression;
-  /** Where the steps of all partitions wait for their turn. */
-  readonly turns: Semaphore;
+  /** Limits the concurrent update steps of all partitions. */
+  readonly updateSlots: Semaphore;
   readonly counters: BrokerCounters;
-  /** Told once of what stops the index; it is tried again by itself. */
+  /** Called once when the index starts failing. The index retries automatically. */
   readonly onFailure: (error: SentinelError) => void;
 }
 
-/** Someone who waits until the index has come so far. */
+/** A wait for the index to reach an offset. */
 export interface IndexWait {
   readonly reached: Promise<void>;
-  /** Ends the wait with this failure. */
+  /** Rejects `reached` with `error`. */
   cancel(error: SentinelError): void;
 }
 
@@ -50,7 +51,7 @@ export class PartitionIndex {
   readonly #name: string;
   #waiters: Waiter[] = [];
   #store: KeyIndexStore | null = null;
-  /** Null before it is known how far the stored index has come, and while it must be built anew. */
+  /** Null until the stored state is loaded, and while the index awaits a rebuild. */
   #state: KeyIndexState | null = null;
   #mustClear = false;
   #generation = 0;
@@ -61,11 +62,11 @@ export class PartitionIndex {
   #endYield: (() => void) | null = null;
   #isWorking = false;
   #work: Promise<void> = Promise.resolve();
-  #sweep: { readonly startOffset: Offset; readonly from: Uint8Array | null; readonly kept: number } | null = null;
-  #sweptOffset: Offset = 0;
-  #keysAtSweep = 0;
-  #changesSinceSweep = 0;
-  readonly #wake = (): void => this.#begin();
+  #gc: { readonly startOffset: Offset; readonly from: Uint8Array | null; readonly kept: number } | null = null;
+  #collectedOffset: Offset = 0;
+  #keysAtLastGc = 0;
+  #changesSinceGc = 0;
+  readonly #wake = (): void => this.#schedule();
 
   constructor(options: PartitionIndexOptions) {
     this.#options = options;
@@ -76,7 +77,7 @@ export class PartitionIndex {
     return this.#options.replica;
   }
 
-  /** Below it every committed record is in the index; −1 while that is not known. */
+  /** Every committed record below this offset is indexed. -1 while unknown. */
   get appliedOffset(): Offset {
     return this.#state?.appliedOffset ?? -1;
   }
@@ -86,13 +87,13 @@ export class PartitionIndex {
     return this.#generation;
   }
 
-  /** Follows the log from now on. */
+  /** Starts following the log. */
   start(): void {
     this.#options.replica.onAdvance.add(this.#wake);
-    this.#begin();
+    this.#schedule();
   }
 
-  /** Null: the index is there. Throws why it cannot go on now. */
+  /** Returns null if the index has already reached `target`. Throws if the index is closed or failing. */
   waitFor(target: Offset): IndexWait | null {
     if (this.#closed !== null) throw this.#closed;
     if (this.#failure !== null) throw this.#failure;
@@ -109,33 +110,36 @@ export class PartitionIndex {
     return { reached, cancel };
   }
 
-  /** See `KeyIndexStore.find`; to be asked when the wait is over, and believed when the generation is the same as then. */
+  /**
+   * See `KeyIndexStore.find`. Call it after `waitFor` completes, and use the result only if `generation` has not
+   * changed.
+   */
   find(key: Uint8Array): Promise<Offset | null> {
     return this.#opened.find(key);
   }
 
   /**
-   * Looks whether what is stored is this log's. To be done at a start before anything is appended: a log that has lost
-   * its end shows it only until it has grown again. False: nothing is stored.
+   * Verifies that the stored index matches this log, and returns false if no index is stored. Must run at startup
+   * before any append, because a lost log tail is detectable by offset only until the log grows again.
    */
   async check(): Promise<boolean> {
     this.#store ??= await this.#options.openStore();
     const stored = await this.#store.load();
     if (stored === null) return false;
-    if (await this.#isOfThisLog(stored)) this.#state = stored;
-    else this.#markWrong();
+    if (await this.#matchesLog(stored)) this.#state = stored;
+    else this.#invalidate();
     return true;
   }
 
-  /** The index does not agree with its log: it is built anew. */
+  /** Discards and rebuilds an index that does not match its log. */
   rebuild(): void {
     if (this.#mustClear) return;
-    this.#markWrong();
-    this.#begin();
+    this.#invalidate();
+    this.#schedule();
   }
 
   /**
-   * Stops the index. Waiting calls fail with `reason`. Resolves when the step that was under way is over. Idempotent.
+   * Stops the index and rejects the waiters with `reason`. Resolves when the step in progress has finished. Idempotent.
    */
   async close(reason: SentinelError): Promise<void> {
     this.#closed ??= reason;
@@ -149,21 +153,22 @@ export class PartitionIndex {
 
   // -- Following the log --------------------------------------------------------------------------------------------
 
-  #begin(): void {
+  #schedule(): void {
     if (this.#isWorking || this.#closed !== null || this.#cancelRetry !== null) return;
     this.#isWorking = true;
     this.#work = this.#run();
   }
 
   async #run(): Promise<void> {
-    // The code that raises the high watermark is in the middle of its own work.
+    // Yield first, because the caller is in the middle of advancing the high watermark.
     await null;
     try {
       while (this.#closed === null && this.#hasWork()) {
-        const bytes = await this.#options.turns.run(() => this.#step());
+        const bytes = await this.#options.updateSlots.run(() => this.#step());
         if (bytes > 0) this.#failure = null;
         this.#spentBytes += bytes;
-        // A read ends with the batch that fits: most are a little smaller than a slice.
+        // Accumulate across reads, because a read ends at a batch boundary and is usually slightly smaller than a
+        // slice.
         if (this.#spentBytes >= LIMITS.keyIndexSliceBytes) await this.#yield();
       }
       this.#failure = null;
@@ -174,19 +179,19 @@ export class PartitionIndex {
   }
 
   #hasWork(): boolean {
-    if (this.#state === null || this.#state.appliedOffset < this.#upTo || this.#sweep !== null) return true;
-    return this.#isSweepDue();
+    if (this.#state === null || this.#state.appliedOffset < this.#upTo || this.#gc !== null) return true;
+    return this.#isGcDue();
   }
 
   /**
-   * Readers of committed records see what lies below the last stable offset, which is the high watermark as long as there
-   * are no transactions.
+   * The index covers records below the last stable offset, which equals the high watermark because there are no
+   * transactions.
    */
   get #upTo(): Offset {
     return this.#options.replica.highWatermark;
   }
 
-  /** One piece of what there is to do; how many bytes of log it went over. */
+  /** Performs one bounded unit of work. Returns the number of log bytes processed. */
   async #step(): Promise<number> {
     if (this.#closed !== null) return 0;
     const { replica } = this.#options;
@@ -199,7 +204,7 @@ export class PartitionIndex {
       return 0;
     }
     if (this.#state.appliedOffset === this.#upTo) {
-      await this.#sweepOn();
+      await this.#collectGarbage();
       return LIMITS.keyIndexSliceBytes;
     }
     const from = Math.max(this.#state.appliedOffset, replica.startOffset);
@@ -208,43 +213,43 @@ export class PartitionIndex {
     try {
       batches = await replica.read(from, LIMITS.keyIndexSliceBytes);
     } catch (thrown) {
-      // Trimmed meanwhile: the next step begins at the new log start.
+      // The log was trimmed during the read. The next step starts at the new log start offset.
       if (replica.startOffset > from) return 0;
       throw thrown;
     }
-    // Trimmed up to its end, the log has nothing more to give.
+    // The log was trimmed up to its end, so there is nothing to index.
     if (batches.length === 0) await this.#write(this.#opened.changes(), upTo, null);
     try {
       return await this.#apply(batches, from);
     } finally {
-      // Keys are copied into the store's write, and nothing else is kept.
-      for (const { refCount: lease } of batches) lease?.release();
+      // The keys were copied into the write batch, so the buffers can be released.
+      for (const { refCount } of batches) refCount?.release();
     }
   }
 
-  /** Takes over the stored index if it is this log's, else begins a new one at the log start. */
+  /** Adopts the stored index if it matches this log. Otherwise starts a new one at the log start offset. */
   async #open(): Promise<void> {
-    if (!this.#mustClear && await this.check() && this.#state !== null) return this.#settle();
+    if (!this.#mustClear && await this.check() && this.#state !== null) return this.#notifyWaiters();
     const store = this.#opened;
     await store.clear();
     const state: KeyIndexState = { appliedOffset: this.#options.replica.startOffset, lastBatch: null };
     await store.write(store.changes(), state);
     this.#mustClear = false;
     this.#state = state;
-    this.#sweep = null;
-    this.#settle();
+    this.#gc = null;
+    this.#notifyWaiters();
   }
 
-  async #isOfThisLog({ appliedOffset, lastBatch }: KeyIndexState): Promise<boolean> {
+  async #matchesLog({ appliedOffset, lastBatch }: KeyIndexState): Promise<boolean> {
     const { replica } = this.#options;
     if (appliedOffset > replica.highWatermark) return false;
-    // Where everything that it knows was trimmed it says nothing wrong: such entries do not count.
+    // If all indexed records were trimmed, the index cannot be wrong, because lookups ignore trimmed entries.
     if (lastBatch === null || appliedOffset <= replica.startOffset) return true;
     try {
       const [batch] = await replica.read(appliedOffset - 1, 1);
       return batch !== undefined && batch.baseOffset === lastBatch.baseOffset && batch.crc === lastBatch.crc;
     } catch (thrown) {
-      // Trimmed meanwhile.
+      // The log was trimmed during the read.
       if (replica.startOffset >= appliedOffset) return true;
       throw thrown;
     }
@@ -259,7 +264,7 @@ export class PartitionIndex {
       bytes += batch.sizeBytes;
       last = batch;
       if (batch.isControl || batch.recordCount === 0) continue;
-      const cursor = new RecordCursor(batch, await this.#plainRecords(batch));
+      const cursor = new RecordCursor(batch, await this.#decompress(batch));
       while (cursor.next()) {
         const { offset, keyStart, keyBytes } = cursor;
         if (offset < from || keyBytes < 0) continue;
@@ -269,18 +274,18 @@ export class PartitionIndex {
         if (this.#closed !== null || this.#mustClear) return bytes;
         changes = this.#opened.changes();
       }
-      if (cursor.error !== null) throw this.#unreadable(batch, cursor.error);
+      if (cursor.error !== null) throw this.#readError(batch, cursor.error);
     }
     if (last !== null) await this.#write(changes, last.endOffset, last);
     return bytes;
   }
 
-  async #plainRecords(batch: RecordBatch): Promise<Uint8Array | null> {
+  async #decompress(batch: RecordBatch): Promise<Uint8Array | null> {
     if (batch.codec === "none") return null;
     try {
       return await decompressRecords(batch, this.#options.compression, LIMITS.decompressedBytesMax);
     } catch (thrown) {
-      throw this.#unreadable(batch, asSentinelError(thrown).message);
+      throw this.#readError(batch, asSentinelError(thrown).message);
     }
   }
 
@@ -288,52 +293,55 @@ export class PartitionIndex {
     const { count } = changes;
     const state: KeyIndexState = { appliedOffset, lastBatch: batch === null ? null : appliedBatch(batch) };
     await this.#opened.write(changes, state);
-    this.#changesSinceSweep += count;
-    // Asked for while this was written: then what was written goes with all the rest.
+    this.#changesSinceGc += count;
+    // A rebuild was requested during the write, so this state is discarded with the rest of the index.
     if (this.#mustClear) return;
     this.#state = state;
-    this.#settle();
+    this.#notifyWaiters();
   }
 
-  // -- Entries of trimmed records -----------------------------------------------------------------------------------
+  // -- Garbage collection of trimmed records ------------------------------------------------------------------------
 
-  /** When as many keys were written as there were left last time: so the index is at most about twice as large as it must be. */
-  #isSweepDue(): boolean {
-    return this.#options.replica.startOffset > this.#sweptOffset &&
-      this.#changesSinceSweep >= Math.max(this.#keysAtSweep, LIMITS.keyIndexGcKeysMin);
+  /**
+   * Due once as many keys were written as the previous run retained, which keeps the index below about twice its
+   * minimum size.
+   */
+  #isGcDue(): boolean {
+    return this.#options.replica.startOffset > this.#collectedOffset &&
+      this.#changesSinceGc >= Math.max(this.#keysAtLastGc, LIMITS.keyIndexGcKeysMin);
   }
 
-  async #sweepOn(): Promise<void> {
-    if (this.#sweep === null) {
-      this.#sweep = { startOffset: this.#options.replica.startOffset, from: null, kept: 0 };
-      this.#changesSinceSweep = 0;
+  async #collectGarbage(): Promise<void> {
+    if (this.#gc === null) {
+      this.#gc = { startOffset: this.#options.replica.startOffset, from: null, kept: 0 };
+      this.#changesSinceGc = 0;
     }
-    const { startOffset, from, kept } = this.#sweep;
-    const step = await this.#opened.sweep(startOffset, from);
+    const { startOffset, from, kept } = this.#gc;
+    const step = await this.#opened.collectGarbage(startOffset, from);
     if (step.next !== null) {
-      this.#sweep = { startOffset, from: step.next, kept: kept + step.kept };
+      this.#gc = { startOffset, from: step.next, kept: kept + step.kept };
       return;
     }
-    this.#sweep = null;
-    this.#sweptOffset = startOffset;
-    this.#keysAtSweep = kept + step.kept;
+    this.#gc = null;
+    this.#collectedOffset = startOffset;
+    this.#keysAtLastGc = kept + step.kept;
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   get #opened(): KeyIndexStore {
     assert(this.#store !== null, "The index is used before its store is open");
     return this.#store;
   }
 
-  #markWrong(): void {
+  #invalidate(): void {
     this.#mustClear = true;
     this.#state = null;
     this.#generation += 1;
     this.#options.counters.keyIndexRebuilds += 1;
   }
 
-  #settle(): void {
+  #notifyWaiters(): void {
     const applied = this.appliedOffset;
     const reached = this.#waiters.filter(({ target }) => target <= applied);
     if (reached.length === 0) return;
@@ -341,31 +349,37 @@ export class PartitionIndex {
     for (const waiter of reached) waiter.resolve();
   }
 
-  /** Nothing mends itself at once, but a disk may have room again later, and a topic's damage be repaired. */
+  /**
+   * Retries after a delay. An immediate retry would fail again, but disk space may be freed or corruption repaired
+   * later.
+   */
   #fail(error: SentinelError): void {
     if (this.#closed !== null) return;
     const isNew = this.#failure === null;
-    this.#failure = new SentinelError(error.code, `The index of keys of ${this.#name} cannot go on: ${error.message}`, {
+    this.#failure = new SentinelError(error.code, `Failed to update the key index of ${this.#name}: ${error.message}`, {
       cause: error,
     });
     this.#rejectAll(this.#failure);
     this.#options.counters.keyIndexFailures += 1;
     this.#cancelRetry = this.#options.clock.after(LIMITS.keyIndexRetryMs, () => {
       this.#cancelRetry = null;
-      this.#begin();
+      this.#schedule();
     });
     if (isNew) this.#options.onFailure(this.#failure);
   }
 
-  #unreadable(batch: RecordBatch, fault: string): SentinelError {
-    return new SentinelError("storage_error", `The batch at offset ${batch.baseOffset} cannot be read: ${fault}`);
+  #readError(batch: RecordBatch, reason: string): SentinelError {
+    return new SentinelError("storage_error", `The batch at offset ${batch.baseOffset} cannot be read: ${reason}`);
   }
 
   #rejectAll(error: SentinelError): void {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
   }
 
-  /** A timer keeps no process alive: a stop must not wait for one. */
+  /**
+   * Yields to the event loop. `close` ends the wait, because timers do not keep the process alive and shutdown must not
+   * depend on one.
+   */
   async #yield(): Promise<void> {
     await new Promise<void>((resolve) => {
       const cancel = this.#options.clock.after(0, resolve);

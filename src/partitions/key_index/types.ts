@@ -1,45 +1,48 @@
-/** Finding records by key: what a protocol may ask. */
+/** The key lookup API that protocol handlers call. */
 import type { Offset, PartitionId } from "../../base/ids.ts";
 import type { StoredRecord } from "../../records/record.ts";
 
-/** Which record is looked for: the newest committed one with this key. */
+/** A request for the latest committed record with a key. */
 export interface KeyLookupRequest {
   readonly topic: string;
   readonly key: Uint8Array;
-  /** Absent: the one that the partitioner gives to the key. */
+  /** Defaults to the partition that the partitioner assigns to the key. */
   readonly partition?: PartitionId;
-  /** How long to wait for an index that is behind; then the lookup fails with `key_index_behind`. */
+  /** The maximum time to wait for the index to catch up, after which the lookup fails with `key_index_behind`. */
   readonly waitMs: number;
-  /** Called when the lookup begins to wait, with what ends the wait. What it throws ends the lookup. */
+  /** Called when the lookup starts waiting, with a function that cancels the wait. If it throws, the lookup fails. */
   readonly onWait?: (cancel: () => void) => void;
 }
 
 export interface KeyLookup {
   readonly topicId: string;
   readonly partition: PartitionId;
-  /** The answer counts every record below it: at least the high watermark when the lookup began. */
+  /**
+   * The result reflects every record below this offset, which is at least the high watermark at the start of the
+   * lookup.
+   */
   readonly highWatermark: Offset;
-  /** Null: there is no such key, or its newest record is a tombstone, or was trimmed. */
+  /** Null if the key does not exist, or if its latest record is a tombstone or was trimmed. */
   readonly record: StoredRecord | null;
 }
 
-/** How far the index of a partition's keys has come. */
+/** The progress of one partition's key index. */
 export interface KeyIndexProgress {
   readonly topic: string;
   readonly partition: PartitionId;
-  /** −1 while it is not known. */
+  /** -1 while unknown. */
   readonly appliedOffset: Offset;
   readonly highWatermark: Offset;
 }
 
 export interface KeysApi {
   /**
-   * The newest committed record of a key, at least as of the high watermark when the call began. For it to be right an
-   * index is kept in the background from the first call on, and the call waits for it: `key_index_behind` when that took
-   * too long. `topic_not_compacted` for a topic without `compact` in its `cleanup.policy`; `storage_error` where the log
-   * or the index is damaged.
+   * Returns the latest committed record of a key, as of at least the high watermark at the time of the call. The first
+   * call creates an index that is then maintained in the background, and every call waits for it to catch up. Fails
+   * with `key_index_behind` on timeout, `topic_not_compacted` if `cleanup.policy` lacks `compact`, and `storage_error`
+   * if the log or the index is corrupt.
    */
   lookUp(request: KeyLookupRequest): Promise<KeyLookup>;
-  /** How far each index has come, sorted by topic and partition. */
+  /** Returns the progress of every index, sorted by topic and partition. */
   progress(): readonly KeyIndexProgress[];
 }

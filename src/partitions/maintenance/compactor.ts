@@ -1,8 +1,8 @@
 /**
- * The background compactor: now and then it looks which compacted partitions are due, compacts them, those with the
- * largest part that was not compacted first (Kafka's LogCleaner calls them the filthiest), and looks again until none is
- * due. One partition at a time: a pass reads and writes whole segments, and its key map is the largest thing that the
- * broker holds.
+ * The background log cleaner. It periodically finds the partitions that are due for compaction, compacts them in order
+ * of dirty ratio (the "filthiest" first, as in Kafka's LogCleaner), and repeats until none is due. It compacts one
+ * partition at a time, because a pass reads and writes entire segments and its key map is the broker's largest
+ * allocation.
  */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -19,7 +19,7 @@ export interface CompactorOptions {
   readonly topics: TopicRegistry;
   readonly counters: BrokerCounters;
   readonly everyMs: number;
-  /** A partition could not be compacted; it is left alone for a while. */
+  /** Called when a partition cannot be compacted. The partition is retried after a backoff. */
   readonly onFailure: (error: SentinelError) => void;
 }
 
@@ -27,7 +27,7 @@ export class Compactor implements MaintenanceTask {
   readonly #options: CompactorOptions;
   readonly #clock: Clock;
   readonly #tools: CompactionTools;
-  /** Those that failed, and when they are tried again (monotonic). */
+  /** The partitions that failed, with the monotonic time of their next attempt. */
   readonly #failed = new Map<Replica, number>();
   #cancel: Cancel | null = null;
   #round: Promise<void> = Promise.resolve();
@@ -51,24 +51,22 @@ export class Compactor implements MaintenanceTask {
     });
   }
 
-  /**
-   * Begins nothing more. A pass that is under way ends when its log is closed, which comes next: wait for `ended` behind it.
-   */
+  /** Starts no new work. A pass in progress ends when its log is closed, so close the logs and then await `ended`. */
   stop(): void {
     this.#isStopping = true;
     this.#cancel?.();
   }
 
-  /** Resolves when the round that was under way is over. */
+  /** Resolves when the round in progress has finished. */
   get ended(): Promise<void> {
     return this.#round;
   }
 
-  /** Compacts until nothing is due, each partition at most as often as it gets further. */
+  /** Compacts until nothing is due. A partition is revisited only while its passes make progress. */
   async #run(): Promise<void> {
     const done = new Set<Replica>();
     this.#forgetClosed();
-    for (let due = await this.#due(done); due.length > 0; due = await this.#due(done)) {
+    for (let due = await this.#findDue(done); due.length > 0; due = await this.#findDue(done)) {
       for (const replica of due) {
         if (!this.#isStopping && !await this.#compact(replica)) done.add(replica);
       }
@@ -76,18 +74,18 @@ export class Compactor implements MaintenanceTask {
     this.#options.counters.compactionFailedPartitions = this.#failed.size;
   }
 
-  /** The dirtiest first; none at the end. */
-  async #due(done: ReadonlySet<Replica>): Promise<Replica[]> {
+  /** Returns the partitions that are due, dirtiest first. Returns none during shutdown. */
+  async #findDue(done: ReadonlySet<Replica>): Promise<Replica[]> {
     const nowMs = this.#clock.nowMs();
     const found: { readonly replica: Replica; readonly dirtyRatio: number }[] = [];
     for (const replica of this.#compacted()) {
       if (this.#isStopping) return [];
-      if (done.has(replica) || this.#isLeftAlone(replica)) continue;
+      if (done.has(replica) || this.#isBackingOff(replica)) continue;
       try {
         const need = await replica.compaction?.need(nowMs) ?? null;
         if (need?.isDue && need.dirtyRatio > 0) found.push({ replica, dirtyRatio: need.dirtyRatio });
       } catch (thrown) {
-        this.#noteFailure(replica, thrown);
+        this.#recordFailure(replica, thrown);
       }
     }
     return found.sort((left, right) => right.dirtyRatio - left.dirtyRatio).map(({ replica }) => replica);
@@ -99,7 +97,7 @@ export class Compactor implements MaintenanceTask {
     }
   }
 
-  /** False: nothing more is to be got from this partition in this round. */
+  /** Returns false if the partition can make no further progress in this round. */
   async #compact(replica: Replica): Promise<boolean> {
     const { counters } = this.#options;
     const clock = this.#clock;
@@ -114,24 +112,24 @@ export class Compactor implements MaintenanceTask {
       this.#failed.delete(replica);
       return true;
     } catch (thrown) {
-      this.#noteFailure(replica, thrown);
+      this.#recordFailure(replica, thrown);
       return false;
     } finally {
       counters.compactionMs += clock.monotonicMs() - startedMs;
     }
   }
 
-  #isLeftAlone(replica: Replica): boolean {
+  #isBackingOff(replica: Replica): boolean {
     const untilMs = this.#failed.get(replica);
     return untilMs !== undefined && this.#clock.monotonicMs() < untilMs;
   }
 
-  #noteFailure(replica: Replica, thrown: unknown): void {
+  #recordFailure(replica: Replica, thrown: unknown): void {
     if (!(thrown instanceof SentinelError)) throw thrown;
     const isNew = !this.#failed.has(replica);
     this.#failed.set(replica, this.#clock.monotonicMs() + LIMITS.compactionRetryMs);
     this.#options.counters.compactionFailures += 1;
-    // Once for a partition: the next try will mostly find the same.
+    // Report only the first failure, because retries usually fail in the same way.
     if (isNew) {
       const name = partitionName(replica.topic, replica.partition);
       this.#options.onFailure(

@@ -10,24 +10,23 @@ import { Compactor } from "./compactor.ts";
 import { Scrubber, type ScrubSource } from "./scrubber.ts";
 
 /**
- * The broker's periodic background work on all partitions. Everything begins when the broker is ready
- * and begins nothing more when it stops; what is under way then ends with the logs that it works on, and is waited for
- * behind them.
+ * Runs the broker's periodic background tasks on all partitions. The tasks start when the broker is ready, and start no
+ * new work after `stop`. Work in progress ends when its log is closed, so the broker awaits it after closing the logs.
  */
 
 export interface MaintenanceOptions {
   readonly topics: TopicRegistry;
-  readonly tree: SharedLsmStore;
+  readonly lsm: SharedLsmStore;
   readonly counters: BrokerCounters;
   readonly settings: Settings;
-  /** Told what no request can be answered with. */
+  /** Receives background errors that belong to no request. */
   readonly onError: (error: SentinelError) => void;
 }
 
 export class Maintenance {
   readonly #tasks: readonly MaintenanceTask[];
 
-  constructor(platform: Platform, { topics, tree, counters, settings, onError }: MaintenanceOptions) {
+  constructor(platform: Platform, { topics, lsm, counters, settings, onError }: MaintenanceOptions) {
     const { clock } = platform;
     const tasks: MaintenanceTask[] = [
       new Retention({ topics, clock, everyMs: settings.retentionCheckMs, onError: () => counters.errors += 1 }),
@@ -36,13 +35,13 @@ export class Maintenance {
     if (settings.scrubBytesPerSecond > 0 && !settings.memory) {
       tasks.push(
         new Scrubber(platform, {
-          sources: () => scrubSources(topics, tree),
+          sources: () => scrubSources(topics, lsm),
           counters,
           dataPath: settings.data,
           bytesPerSecond: settings.scrubBytesPerSecond,
           periodMs: settings.scrubPeriodMs,
           checkMs: settings.scrubCheckMs,
-          onDamage: onError,
+          onCorruptionFound: onError,
         }),
       );
     }
@@ -62,10 +61,10 @@ export class Maintenance {
   }
 }
 
-function scrubSources(topics: TopicRegistry, tree: SharedLsmStore): ScrubSource[] {
+function scrubSources(topics: TopicRegistry, lsm: SharedLsmStore): ScrubSource[] {
   const sources: ScrubSource[] = [];
-  if (tree.scrubbing !== null) {
-    sources.push({ name: LSM_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
+  if (lsm.scrubbing !== null) {
+    sources.push({ name: LSM_DIRECTORY, scrubbing: lsm.scrubbing, onCorruption: () => lsm.onCorruption() });
   }
   for (const replica of [topics.metadataReplica, ...[...topics.values()].flatMap(({ replicas }) => replicas)]) {
     const { topic, partition, scrubbing } = replica;
@@ -75,12 +74,12 @@ function scrubSources(topics: TopicRegistry, tree: SharedLsmStore): ScrubSource[
   return sources;
 }
 
-/** What runs beside a broker's callers, again and again. */
+/** A periodic background task. */
 export interface MaintenanceTask {
   start(): void;
-  /** Begins nothing more. Idempotent. */
+  /** Starts no new work. Idempotent. */
   stop(): void;
-  /** Resolves when what was under way is over; asked when every log is closed. */
+  /** Resolves when the work in progress has finished. Await it after all logs are closed. */
   readonly ended: Promise<void>;
 }
 
@@ -92,8 +91,8 @@ export interface RetentionOptions {
 }
 
 /**
- * Lets every partition remove the segments that its topic's settings no longer keep: again and again, and at once when the
- * settings of a topic change.
+ * Deletes the segments that exceed their topic's retention limits. Runs periodically, and immediately when a topic's
+ * config changes.
  */
 export class Retention implements MaintenanceTask {
   readonly #options: RetentionOptions;
@@ -116,7 +115,7 @@ export class Retention implements MaintenanceTask {
     this.#cancel?.();
   }
 
-  /** Resolves when the round that was under way is over. */
+  /** Resolves when the round in progress has finished. */
   get ended(): Promise<void> {
     return this.#round;
   }
@@ -138,7 +137,7 @@ export class Retention implements MaintenanceTask {
     });
   };
 
-  /** A log that cannot remove its old segments says so when it is written to; the others' turn comes all the same. */
+  /** A failure does not stop retention for other partitions. The failed log reports its error on the next write. */
   async #apply({ replicas }: Topic): Promise<void> {
     const { clock, onError } = this.#options;
     for (const replica of replicas) {

@@ -17,33 +17,31 @@ import type { BrokerCounters } from "../types.ts";
 import type { MaintenanceTask } from "./maintenance.ts";
 
 /**
- * The scrub: reads everything cold again, in passes, at a budget of bytes a second, and tells of damage before anybody asks
- * for the data. A partition goes on serving its sound records. A read of damaged ones fails.
+ * The scrubber rereads all cold data in rate-limited passes, to detect corruption before a client requests the data. A
+ * corrupt partition continues to serve its intact records; only reads of corrupt ranges fail.
  *
- * A pass begins a week after the last one did, and goes through partitions and trees by name and their files by path. How
- * far it is lies in a file, so that the next start goes on there. Between two passes nothing is read or written.
- *
- * - What: sealed segments (checksums, offsets, epochs, compaction's summary, both indexes against the batches), and of
- *   the node's tree every byte of the live tables and the manifest. No byte is skipped because it was checked
- *   before. The active segment and the tree's logs are young, and a start reads them.
- * - How fast: 8 MiB/s by default, a terabyte in a day and a half, in slices of 256 KiB that are each paid for before
- *   the next; 0 is off. A pass begins a week after the last one began, as ZFS's guides advise for plain disks; between
- *   two passes nothing is read or written, so that an idle broker is idle. TigerBeetle's scrubber spreads its reads
- *   over the whole period instead: gentler, but then damage is on average found half a period later.
- * - In which order: partitions and trees by name, files by path. The place lies in `scrub-checkpoint`, a minute old at
- *   most, so that a broker which is restarted each day gets everywhere. It is a hint: losing it costs a pass from the
- *   beginning.
- * - Each corrupt range is reported once, in the log, the topic's description (`damaged`) and the metrics. The
- *   partition stays online if this is its only replica; otherwise the replica is rebuilt from the leader. A corrupt
- *   index is rebuilt immediately.
- * - A file is opened while the list of segments is locked, and read through a descriptor of its own; what was
- *   deleted, compacted or cut meanwhile is asked again before anything is called damage. A table's version is pinned.
- * - It reads through the page cache. A page that is still there hides the device below it; cold ones mostly are not.
+ * - Scope: sealed segments (checksums, offsets, epochs, the compaction summary, and both indexes against the batches),
+ *   and every byte of the LSM store's live tables and manifest. Earlier verification never causes data to be skipped.
+ *   The active segment and the LSM write-ahead logs are excluded, because they are recent and are read at startup.
+ * - Rate: 8 MiB/s by default, or one terabyte in a day and a half, throttled in slices of 256 KiB. A rate of 0 disables
+ *   the scrubber. A pass starts one week after the previous one started, as the ZFS guides recommend for consumer
+ *   disks. There is no I/O between passes, so an idle broker stays idle. TigerBeetle's scrubber instead spreads its
+ *   reads over the entire period, which is gentler but detects corruption half a period later on average.
+ * - Order: partitions and LSM stores by name, files by path. The position is saved in `scrub-checkpoint` about once a
+ *   minute, so that a broker that restarts daily still completes its passes. The checkpoint is only a hint: losing it
+ *   restarts the pass.
+ * - Each corrupt range is reported once, in the log, the topic's description and the metrics. The partition stays
+ *   online if this is its only replica; otherwise the replica is rebuilt from the leader. A corrupt index is rebuilt
+ *   immediately.
+ * - Concurrency: a file is opened while the segment list is locked, and read through a separate descriptor. Before
+ *   reporting corruption, the scrubber checks that the file was not deleted, compacted or truncated in the meantime. An
+ *   SSTable's version is pinned.
+ * - Reads use the page cache. A cached page hides corruption on the device, but cold pages are rarely cached.
  */
 
-/** Something that has cold files. */
+/** A partition or LSM store with cold files to verify. */
 export interface ScrubSource {
-  /** `topic-partition`, or a tree's directory. */
+  /** `topic-partition`, or the directory of the LSM store. */
   readonly name: string;
   readonly scrubbing: Scrubbing;
   /** Notified of corruption that cannot be repaired locally. */
@@ -57,16 +55,16 @@ export interface ScrubberOptions {
   readonly bytesPerSecond: number;
   readonly periodMs: number;
   readonly checkMs: number;
-  /** Told once of each place. */
-  readonly onDamage: (error: SentinelError) => void;
+  /** Called once per corrupt range. */
+  readonly onCorruptionFound: (error: SentinelError) => void;
 }
 
 export class Scrubber implements MaintenanceTask {
   readonly #options: ScrubberOptions;
   readonly #platform: Pick<Platform, "clock" | "disk">;
   readonly #budget: ScrubBudget;
-  /** Places that were told, the oldest first. */
-  readonly #told = new Set<string>();
+  /** The ranges that were already reported, oldest first. */
+  readonly #reported = new Set<string>();
   #checkpoint: ScrubCheckpoint | null = null;
   #isLoaded = false;
   #storedMs = 0;
@@ -101,29 +99,29 @@ export class Scrubber implements MaintenanceTask {
     return this.#round;
   }
 
-  /** One pass, or the rest of one, if it is due. */
+  /** Runs or resumes a pass, if one is due. */
   async #run(): Promise<void> {
-    const begun = await this.#begun();
-    this.#noteGauges();
-    if (begun === null || this.#isStopping) return;
+    const checkpoint = await this.#nextPass();
+    this.#updateGauges();
+    if (checkpoint === null || this.#isStopping) return;
     try {
-      await this.#pass(begun);
+      await this.#pass(checkpoint);
     } catch (thrown) {
       if (!this.#isStopping) throw thrown;
     }
-    await this.#store();
+    await this.#saveCheckpoint();
   }
 
-  /** The pass that is to go on, or begin; null: none is due. */
-  async #begun(): Promise<ScrubCheckpoint | null> {
+  /** Returns the checkpoint of the pass to resume or start, or null if none is due. */
+  async #nextPass(): Promise<ScrubCheckpoint | null> {
     const { clock, disk } = this.#platform;
     if (!this.#isLoaded) {
-      this.#checkpoint = await unlessDiskFails(() => loadScrubCheckpoint(disk, this.#options.dataPath));
+      this.#checkpoint = await ignoreDiskErrors(() => loadScrubCheckpoint(disk, this.#options.dataPath));
     }
     this.#isLoaded = true;
     const nowMs = clock.nowMs();
     const last = this.#checkpoint;
-    // A clock that was set back makes the last pass one of the future: then nothing is known of it.
+    // If the clock was set back, the last pass appears to start in the future. Ignore it and start a new one.
     if (last !== null && last.startedMs <= nowMs) {
       if (!last.isFinished) return last;
       if (nowMs - last.startedMs < this.#options.periodMs) return null;
@@ -142,43 +140,45 @@ export class Scrubber implements MaintenanceTask {
         if (name === lastSource && file <= lastFile) continue;
         await this.#scrub(unit, onCorruption);
         this.#checkpoint = { ...this.#checkpoint!, source: name, file };
-        if (this.#platform.clock.monotonicMs() - this.#storedMs >= this.#options.checkMs) await this.#store();
+        if (this.#platform.clock.monotonicMs() - this.#storedMs >= this.#options.checkMs) await this.#saveCheckpoint();
       }
     }
     counters.scrubPasses += 1;
     counters.scrubRemainingBytes = 0;
     this.#checkpoint = { startedMs, coveredMs: startedMs, isFinished: true, source: "", file: "" };
-    this.#noteGauges();
+    this.#updateGauges();
   }
 
   async #scrub(unit: ScrubUnit, onCorruption: ScrubSource["onCorruption"]): Promise<void> {
     const found = await unit.scrub(this.#budget);
-    for (const damage of found ?? []) this.#tell(damage);
-    if (found !== null && found.length > 0) this.#noteGauges();
+    for (const range of found ?? []) this.#report(range);
+    if (found !== null && found.length > 0) this.#updateGauges();
     // The other findings are about index files.
     const first = found?.find(({ path }) => path === unit.path);
     if (first !== undefined) onCorruption?.(corruption(first.path, first.position, first.detail));
   }
 
-  #tell({ path, position, detail, isRepaired }: CorruptRange): void {
-    const place = `${path}@${position}`;
-    if (this.#told.has(place)) return;
-    // New damage at a repaired place is reported again.
-    if (!isRepaired) this.#told.add(place);
-    for (const oldest of this.#told) {
-      if (this.#told.size <= LIMITS.scrubReportsMax) break;
-      this.#told.delete(oldest);
+  #report({ path, position, detail, isRepaired }: CorruptRange): void {
+    const rangeKey = `${path}@${position}`;
+    if (this.#reported.has(rangeKey)) return;
+    // A repaired range is not remembered, so that new corruption there is reported again.
+    if (!isRepaired) this.#reported.add(rangeKey);
+    for (const oldest of this.#reported) {
+      if (this.#reported.size <= LIMITS.scrubReportsMax) break;
+      this.#reported.delete(oldest);
     }
-    const { counters, onDamage } = this.#options;
-    counters.scrubDamage += 1;
-    const text = `The scrub found rot. Corrupt file ${path} at position ${position}: ${detail}`;
+    const { counters, onCorruptionFound } = this.#options;
+    counters.scrubCorruptions += 1;
+    const text = `The scrubber detected corruption. Corrupt file ${path} at position ${position}: ${detail}`;
     const facts = { file: path, position };
-    onDamage(new SentinelError("storage_error", isRepaired ? `${text}; it was made anew` : text, { facts }));
+    onCorruptionFound(
+      new SentinelError("storage_error", isRepaired ? `${text}; the file was rebuilt` : text, { facts }),
+    );
   }
 
-  #noteGauges(): void {
+  #updateGauges(): void {
     const { counters, periodMs } = this.#options;
-    counters.scrubDamagedPlaces = this.#sources().reduce((sum, { scrubbing }) => sum + scrubbing.corruption.length, 0);
+    counters.scrubCorruptRanges = this.#sources().reduce((sum, { scrubbing }) => sum + scrubbing.corruption.length, 0);
     const coveredMs: TimestampMs = this.#checkpoint?.coveredMs ?? this.#platform.clock.nowMs();
     counters.scrubLagMs = Math.max(0, this.#platform.clock.nowMs() - coveredMs - periodMs);
   }
@@ -189,12 +189,12 @@ export class Scrubber implements MaintenanceTask {
     );
   }
 
-  /** A disk that does not take it loses the place, and nothing else. */
-  async #store(): Promise<void> {
+  /** Saves the checkpoint. Disk errors are ignored, because they only lose the position. */
+  async #saveCheckpoint(): Promise<void> {
     const checkpoint = this.#checkpoint;
     if (checkpoint === null) return;
     this.#storedMs = this.#platform.clock.monotonicMs();
-    await unlessDiskFails(() => storeScrubCheckpoint(this.#platform.disk, this.#options.dataPath, checkpoint));
+    await ignoreDiskErrors(() => storeScrubCheckpoint(this.#platform.disk, this.#options.dataPath, checkpoint));
   }
 }
 
@@ -202,7 +202,7 @@ function fileNameOf({ path }: ScrubUnit): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
-async function unlessDiskFails<Result>(work: () => Promise<Result>): Promise<Result | null> {
+async function ignoreDiskErrors<Result>(work: () => Promise<Result>): Promise<Result | null> {
   try {
     return await work();
   } catch (thrown) {
@@ -212,35 +212,35 @@ async function unlessDiskFails<Result>(work: () => Promise<Result>): Promise<Res
 }
 
 /**
- * Bytes a second: each read is paid for before the next one begins. One reader at a time. Every `take` gives the event
- * loop away, also where there is enough.
+ * A byte rate limiter for a single reader. Each read is delayed until the rate covers the previous one. Every `acquire`
+ * yields to the event loop, even if no delay is needed.
  */
 export class ScrubBudget implements ScrubThrottle {
   readonly #clock: Clock;
   readonly #bytesPerSecond: number;
-  readonly #onTaken: (bytes: number) => void;
-  /** When everything that was taken is paid (monotonic). */
+  readonly #onAcquired: (bytes: number) => void;
+  /** The monotonic time at which the rate covers all acquired bytes. */
   #paidMs = 0;
   #wake: (() => void) | null = null;
   #isStopped = false;
 
-  constructor(clock: Clock, bytesPerSecond: number, onTaken: (bytes: number) => void) {
+  constructor(clock: Clock, bytesPerSecond: number, onAcquired: (bytes: number) => void) {
     this.#clock = clock;
     this.#bytesPerSecond = bytesPerSecond;
-    this.#onTaken = onTaken;
+    this.#onAcquired = onAcquired;
   }
 
   async acquire(bytes: number): Promise<void> {
-    this.#mustGoOn();
+    this.#throwIfStopped();
     const nowMs = this.#clock.monotonicMs();
     const startMs = Math.max(nowMs, this.#paidMs);
     await this.#wait(startMs - nowMs);
-    this.#mustGoOn();
+    this.#throwIfStopped();
     this.#paidMs = startMs + bytes / this.#bytesPerSecond * 1_000;
-    this.#onTaken(bytes);
+    this.#onAcquired(bytes);
   }
 
-  /** Ends the wait that is under way, and all that follow, with `shutting_down`. */
+  /** Fails the current and all later `acquire` calls with `shutting_down`. */
   stop(): void {
     this.#isStopped = true;
     this.#wake?.();
@@ -256,7 +256,7 @@ export class ScrubBudget implements ScrubThrottle {
     });
   }
 
-  #mustGoOn(): void {
-    if (this.#isStopped) throw new SentinelError("shutting_down", "The scrub was stopped");
+  #throwIfStopped(): void {
+    if (this.#isStopped) throw new SentinelError("shutting_down", "The scrubber was stopped");
   }
 }

@@ -20,12 +20,12 @@ import {
   type ValidateBatchOptions,
 } from "../../records/validate_batch.ts";
 
-/** Checks a batch that came from a producer against its topic's settings, and writes the times that count into it. */
+/** Validates a produced batch against its topic's config, and sets the batch's maximum timestamp. */
 export class BatchValidator {
   readonly #batch: RecordBatch;
   readonly #rules: ValidateBatchOptions;
 
-  /** `partitionName`: where it goes. */
+  /** `partitionName` identifies the target partition in error messages. */
   constructor(batch: RecordBatch, settings: TopicSettings, nowMs: TimestampMs, partitionName: string) {
     this.#batch = batch;
     const { timestampType, batchBytesMax, timestampAfterMsMax, timestampBeforeMsMax, isCompacted } = settings;
@@ -40,76 +40,84 @@ export class BatchValidator {
     };
   }
 
-  /** Fails for what can be seen without opening the batch. */
+  /** Runs the checks that do not require decompression. Throws if the header is invalid. */
   checkHeader(): void {
-    const refusal = validateBatchHeader(this.#batch, this.#rules);
-    if (refusal !== null) throw refused(refusal);
+    const error = validateBatchHeader(this.#batch, this.#rules);
+    if (error !== null) throw toSentinelError(error);
   }
 
-  /** Fails unless all records may be appended. `plain`: those of a compressed batch, opened; null for another. */
+  /**
+   * Throws unless every record is valid. `plain` holds the decompressed records, or is null for an uncompressed batch.
+   */
   checkRecords(plain: Uint8Array | null): void {
     this.#accept(new RecordValidator(this.#batch, plain, this.#rules).next(Infinity)!);
   }
 
-  /** As `checkRecords`, for records that may be millions: others get the event loop in between. */
+  /** Like `checkRecords`, but yields to the event loop between slices, because a batch can have millions of records. */
   async checkManyRecords(plain: Uint8Array, clock: Clock): Promise<void> {
-    const check = new RecordValidator(this.#batch, plain, this.#rules);
-    let answer = check.next(LIMITS.validationSliceRecordsMax);
-    while (answer === null) {
+    const validator = new RecordValidator(this.#batch, plain, this.#rules);
+    let result = validator.next(LIMITS.validationSliceRecordsMax);
+    while (result === null) {
       await new Promise<void>((resolve) => void clock.after(0, resolve));
-      answer = check.next(LIMITS.validationSliceRecordsMax);
+      result = validator.next(LIMITS.validationSliceRecordsMax);
     }
-    this.#accept(answer);
+    this.#accept(result);
   }
 
-  /** The header's newest time is what retention and searches by time go by: it is the records', whatever the client wrote. */
-  #accept(answer: ProducedBatch | BatchValidationError): void {
-    if (isBatchValidationError(answer)) throw refused(answer);
+  /**
+   * Retention and timestamp lookups rely on the header's maximum timestamp, so derive it from the records instead of
+   * trusting the client.
+   */
+  #accept(result: ProducedBatch | BatchValidationError): void {
+    if (isBatchValidationError(result)) throw toSentinelError(result);
     const { timestampType, nowMs } = this.#rules;
     const batch = this.#batch;
     if (timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
-    else if (batch.maxTimestamp !== answer.maxTimestamp) batch.stampMaxTimestamp(answer.maxTimestamp, false);
+    else if (batch.maxTimestamp !== result.maxTimestamp) batch.stampMaxTimestamp(result.maxTimestamp, false);
   }
 }
 
-function refused({ code, detail, records }: BatchValidationError): SentinelError {
+function toSentinelError({ code, detail, records }: BatchValidationError): SentinelError {
   return new SentinelError(code, detail, {
     errors: records.map((record) => ({ pointer: `/records/${record.index}`, detail: record.detail })),
   });
 }
 
-/** How a topic wants its batches stored (`compression.type`), and how those that producers have compressed are opened. */
+/** Decompression of produced batches, and recompression to the topic's `compression.type`. */
 
-/** Whether a batch is stored in another form than it has. */
+/** Whether the topic's codec differs from the batch's. */
 export function needsRecompression(batch: RecordBatch, settings: TopicSettings): boolean {
   return settings.codec !== null && settings.codec !== batch.codec;
 }
 
-/** The records of a batch that a producer has compressed. */
+/** Decompresses the records of a produced batch. */
 export async function decompressProduced(batch: RecordBatch, compression: Compression): Promise<Uint8Array> {
   try {
     return await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
   } catch (thrown) {
-    throw notOpened(thrown);
+    throw decompressionError(thrown);
   }
 }
 
-/** As `decompressProduced`, at once; null where the batch is too large for that. */
-export function openSmallProduced(batch: RecordBatch, compression: Compression): Uint8Array | null {
+/** Like `decompressProduced`, but synchronous. Returns null if the batch is too large for that. */
+export function decompressProducedSync(batch: RecordBatch, compression: Compression): Uint8Array | null {
   try {
     return decompressRecordsSync(batch, compression, LIMITS.syncDecompressBytesMax);
   } catch (thrown) {
-    throw notOpened(thrown);
+    throw decompressionError(thrown);
   }
 }
 
-/** A batch that cannot be decompressed is an invalid record. Its checksum is right, so a retry cannot help. */
-function notOpened(thrown: unknown): unknown {
+/** A batch that cannot be decompressed is an invalid record. Its checksum is valid, so a retry cannot help. */
+function decompressionError(thrown: unknown): unknown {
   if (!(thrown instanceof SentinelError) || thrown.code !== "corrupt_batch") return thrown;
-  return new SentinelError("invalid_record", `The batch cannot be opened: ${thrown.message}`, { cause: thrown });
+  return new SentinelError("invalid_record", `The batch cannot be decompressed: ${thrown.message}`, { cause: thrown });
 }
 
-/** The batch in its topic's codec. `plain`: its records, if it is compressed. `too_large` when it has grown past the bound. */
+/**
+ * Converts the batch to the topic's codec. `plain` holds the decompressed records of a compressed batch. Fails with
+ * `too_large` if the result exceeds `max.message.bytes`.
+ */
 export async function convertedBatch(
   batch: RecordBatch,
   plain: Uint8Array | null,
@@ -118,12 +126,12 @@ export async function convertedBatch(
 ): Promise<RecordBatch> {
   const { codec, codecLevel, batchBytesMax } = settings;
   if (codec === null || codec === batch.codec) return batch;
-  const opened = plain === null ? batch : decompressedBatch(batch, plain);
-  const converted = codec === "none" ? opened : await compressBatch(opened, codec, compression, codecLevel);
+  const uncompressed = plain === null ? batch : decompressedBatch(batch, plain);
+  const converted = codec === "none" ? uncompressed : await compressBatch(uncompressed, codec, compression, codecLevel);
   if (converted.sizeBytes <= batchBytesMax) return converted;
   throw new SentinelError(
     "too_large",
-    `In the form of the topic (${codec === "none" ? "uncompressed" : codec}) the batch has ${converted.sizeBytes} ` +
-      `bytes; max.message.bytes is ${batchBytesMax}`,
+    `After conversion to compression.type=${codec === "none" ? "uncompressed" : codec}, the batch has ` +
+      `${converted.sizeBytes} bytes; max.message.bytes is ${batchBytesMax}`,
   );
 }

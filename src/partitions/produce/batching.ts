@@ -1,4 +1,4 @@
-/** Making batches of the records of one call that go to one partition. */
+/** Builds record batches from the records of one produce request for one partition. */
 import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName, type ProducerId, type TimestampMs } from "../../base/ids.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
@@ -9,7 +9,7 @@ import { TIMESTAMP_MAX } from "../../records/validate_batch.ts";
 import { sequenceAfter } from "../../storage/producer_states.ts";
 import type { TopicSettings } from "../../metadata/topic_config.ts";
 
-/** The records of one call that go to one partition, with their positions in the call. */
+/** The records of one request for one partition, with their indexes in the request. */
 export interface PartitionRecords {
   readonly topic: string;
   readonly partition: PartitionId;
@@ -17,42 +17,44 @@ export interface PartitionRecords {
   readonly indexes: readonly number[];
 }
 
-/** Kafka's mark for a record without a time. */
+/** Kafka's value for a record without a timestamp. */
 const TIMESTAMP_NONE: TimestampMs = -1;
-/** Memory of smaller batches is left to the collector: giving it back costs more. */
-const LENT_BYTES_MIN = 64 * 1024;
+/** Smaller batches are left to the garbage collector, because freeing them explicitly costs more. */
+const REF_COUNTED_BYTES_MIN = 64 * 1024;
 
-/** The records of one run, batch by batch; fails with a fault that points at the bad record. */
+/**
+ * Validates one partition's records and splits them into batches. An error includes a pointer to the invalid record.
+ */
 export function splitIntoBatches(
-  run: PartitionRecords,
+  partitionRecords: PartitionRecords,
   settings: TopicSettings,
   nowMs: TimestampMs,
 ): readonly (readonly RecordInput[])[] {
-  if (settings.timestampType !== "LogAppendTime") assertTimestamps(run, settings, nowMs);
-  if (settings.isCompacted) assertKeys(run);
+  if (settings.timestampType !== "LogAppendTime") assertTimestamps(partitionRecords, settings, nowMs);
+  if (settings.isCompacted) assertKeys(partitionRecords);
   const batchBytesMax = Math.min(settings.batchBytesMax, settings.replica.log.segmentBytes);
-  const cut = splitRecords(run.records, { batchBytesMax, nowMs });
-  if ("tooLargeRecordIndex" in cut) {
-    const pointer = `/records/${run.indexes[cut.tooLargeRecordIndex]}`;
+  const split = splitRecords(partitionRecords.records, { batchBytesMax, nowMs });
+  if ("tooLargeRecordIndex" in split) {
+    const pointer = `/records/${partitionRecords.indexes[split.tooLargeRecordIndex]}`;
     const detail =
-      `The record needs a batch of ${cut.batchBytes} bytes; the limit (max.message.bytes) is ${batchBytesMax}`;
+      `The record needs a batch of ${split.batchBytes} bytes; the limit (max.message.bytes) is ${batchBytesMax}`;
     throw new SentinelError("too_large", detail, { errors: [{ pointer, detail }], facts: { limit: batchBytesMax } });
   }
-  return cut.batches;
+  return split.batches;
 }
 
 /**
- * The batches of what `splitIntoBatches` has cut, at the same time; with a producer id and consecutive sequences if one is given.
- * Their leases, where they have any, are held for the caller.
+ * Builds the batches for the output of `splitIntoBatches`, using the same `nowMs`. If `producer` is given, the batches
+ * carry its id and consecutive sequence numbers. The caller owns one reference to each batch that has a `refCount`.
  */
 export function buildBatches(
-  cuts: readonly (readonly RecordInput[])[],
+  recordsByBatch: readonly (readonly RecordInput[])[],
   settings: TopicSettings,
   { nowMs, buffers }: Pick<BuildBatchOptions, "nowMs" | "buffers">,
   producer?: { readonly producerId: ProducerId; readonly epoch: number; readonly firstSequence: number },
 ): RecordBatch[] {
   let count = 0;
-  return cuts.map((records) => {
+  return recordsByBatch.map((records) => {
     const sequenced = producer === undefined ? {} : {
       producerId: producer.producerId,
       producerEpoch: producer.epoch,
@@ -61,48 +63,48 @@ export function buildBatches(
     count += records.length;
     const batch = buildRecordBatch(records, { nowMs, buffers, ...sequenced });
     if (settings.timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
-    if (batch.refCount === null && batch.sizeBytes >= LENT_BYTES_MIN) lieInMemoryOfItsOwn(batch);
+    if (batch.refCount === null && batch.sizeBytes >= REF_COUNTED_BYTES_MIN) freeOnRelease(batch);
     return batch;
   });
 }
 
-/** A large batch outside the pool goes back to the allocator with its last hold. The caller has one hold. */
-function lieInMemoryOfItsOwn(batch: RecordBatch): void {
+/** Frees the buffer of a large unpooled batch when its last reference is released. The caller owns one reference. */
+function freeOnRelease(batch: RecordBatch): void {
   const { buffer } = batch.bytes;
   if (buffer instanceof ArrayBuffer) batch.setRefCount(new RefCount(() => void buffer.transfer(0)));
 }
 
-/** A compacted topic tells records apart by their keys; the words are Kafka's. */
-function assertKeys(run: PartitionRecords): void {
+/** A compacted topic requires a key on every record. The message is Kafka's. */
+function assertKeys(partitionRecords: PartitionRecords): void {
   const errors: FieldError[] = [];
-  const partition = partitionName(run.topic, run.partition);
-  for (const [at, { key }] of run.records.entries()) {
+  const partition = partitionName(partitionRecords.topic, partitionRecords.partition);
+  for (const [at, { key }] of partitionRecords.records.entries()) {
     if (key !== null) continue;
     const detail = `Compacted topic cannot accept message without key in topic partition ${partition}`;
-    errors.push({ pointer: `/records/${run.indexes[at]}/key`, detail });
+    errors.push({ pointer: `/records/${partitionRecords.indexes[at]}/key`, detail });
   }
   if (errors.length > 0) throw new SentinelError("invalid_record", errors[0]!.detail, { errors });
 }
 
-function assertTimestamps(run: PartitionRecords, settings: TopicSettings, nowMs: TimestampMs): void {
+function assertTimestamps(partitionRecords: PartitionRecords, settings: TopicSettings, nowMs: TimestampMs): void {
   const latest = Math.min(nowMs + settings.timestampAfterMsMax, TIMESTAMP_MAX);
   const earliest = Math.max(0, nowMs - settings.timestampBeforeMsMax);
   const errors: FieldError[] = [];
-  for (let at = 0; at < run.records.length; at++) {
-    const { timestamp } = run.records[at]!;
+  for (let at = 0; at < partitionRecords.records.length; at++) {
+    const { timestamp } = partitionRecords.records[at]!;
     if (timestamp === undefined || timestamp === TIMESTAMP_NONE || (timestamp <= latest && timestamp >= earliest)) {
       continue;
     }
-    const bound = timestamp > latest
+    const limit = timestamp > latest
       ? `more than ${settings.timestampAfterMsMax} ms ahead of`
       : `more than ${settings.timestampBeforeMsMax} ms behind`;
-    const what = timestamp < 0
+    const reason = timestamp < 0
       ? "negative"
       : timestamp > TIMESTAMP_MAX
       ? `above the maximum of ${TIMESTAMP_MAX}. Use milliseconds since 1970`
-      : `${bound} the broker's clock`;
-    const detail = `The timestamp ${timestamp} is ${what}`;
-    errors.push({ pointer: `/records/${run.indexes[at]}/timestamp`, detail });
+      : `${limit} the broker's clock`;
+    const detail = `The timestamp ${timestamp} is ${reason}`;
+    errors.push({ pointer: `/records/${partitionRecords.indexes[at]}/timestamp`, detail });
   }
   if (errors.length > 0) throw new SentinelError("invalid_timestamp", errors[0]!.detail, { errors });
 }

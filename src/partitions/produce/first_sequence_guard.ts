@@ -4,37 +4,41 @@ import type { Clock } from "../../platform/clock.ts";
 import type { ProduceAck, ProduceOptions } from "../types.ts";
 
 /**
- * A partition takes any sequence from a producer that it does not know, since it may have forgotten it. So when a new
- * producer's first batch is refused, as during an election, its second could overtake it. The first would then be out of
- * order for ever. Therefore a node remembers the first batches that it has seen and not acknowledged.
+ * Prevents a new producer's second batch from overtaking its first. A partition accepts any sequence number from an
+ * unknown producer, because the producer's state may have expired. If the first batch is rejected, for example during
+ * an election, the second could be accepted, and the first would then be permanently out of order. The node therefore
+ * tracks the first batches that it has received but not acknowledged.
  */
 export class FirstSequenceGuard {
   readonly #clock: Clock;
-  /** When each came, the oldest first. */
-  readonly #open = new Map<string, number>();
+  /** The arrival time of each unacknowledged first batch, oldest first. */
+  readonly #unacknowledged = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Calls `append` at once, with `followsFirst` where it applies. `baseSequence` is negative without a producer. */
+  /**
+   * Calls `append` synchronously, setting `followsFirst` if the producer's first batch is unacknowledged.
+   * `baseSequence` is negative for a non-idempotent producer.
+   */
   guard(
     { topic, partition }: { readonly topic: string; readonly partition: PartitionId },
     { producerId, baseSequence }: { readonly producerId: ProducerId; readonly baseSequence: number },
     options: ProduceOptions,
     append: (options: ProduceOptions) => Promise<ProduceAck>,
   ): Promise<ProduceAck> {
-    if (baseSequence < 0 || (baseSequence > 0 && this.#open.size === 0)) return append(options);
+    if (baseSequence < 0 || (baseSequence > 0 && this.#unacknowledged.size === 0)) return append(options);
     const [key, nowMs] = [`${producerId} ${partition} ${topic}`, this.#clock.monotonicMs()];
-    for (const [oldest, cameMs] of this.#open) {
-      if (this.#open.size < LIMITS.produceWaitsMax && nowMs - cameMs < LIMITS.produceTimeoutMsMax) break;
-      this.#open.delete(oldest);
+    for (const [oldest, arrivedMs] of this.#unacknowledged) {
+      if (this.#unacknowledged.size < LIMITS.produceWaitsMax && nowMs - arrivedMs < LIMITS.produceTimeoutMsMax) break;
+      this.#unacknowledged.delete(oldest);
     }
-    if (baseSequence > 0) return append(this.#open.has(key) ? { ...options, followsFirst: true } : options);
-    this.#open.delete(key);
-    this.#open.set(key, nowMs);
+    if (baseSequence > 0) return append(this.#unacknowledged.has(key) ? { ...options, followsFirst: true } : options);
+    this.#unacknowledged.delete(key);
+    this.#unacknowledged.set(key, nowMs);
     const acknowledged = append(options);
-    acknowledged.then(() => this.#open.delete(key), () => {});
+    acknowledged.then(() => this.#unacknowledged.delete(key), () => {});
     return acknowledged;
   }
 }

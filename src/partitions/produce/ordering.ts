@@ -4,13 +4,13 @@ import { Mutex, Semaphore } from "../../base/async.ts";
 import type { Topic, TopicRegistry } from "../topic_registry.ts";
 
 /**
- * The topic that a produce request writes to, made now where it is not there. Requests of one connection are appended in
- * the order in which they came: so what comes while others wait for their topic goes behind them, also when the topic is
- * there by now. Between the moment in which it is and that in which the last of them has appended lie a few turns.
+ * Preserves produce order during topic auto-creation. While any request is waiting for a topic to be created, later
+ * requests for that topic queue behind it. They queue even if the topic already exists, because the waiting requests
+ * resume asynchronously and could otherwise be overtaken.
  */
 export class TopicCreationQueue {
   readonly #topics: TopicRegistry;
-  /** Those that wait, by the topic's name. */
+  /** The number of waiting requests per topic name. */
   readonly #waiting = new Map<string, number>();
 
   constructor(topics: TopicRegistry) {
@@ -18,65 +18,73 @@ export class TopicCreationQueue {
   }
 
   /**
-   * Runs `begin` at once if the queue is empty. The turn ends when `begin` has returned, not when what it has begun
-   * has.
+   * Calls `start` with the topic, synchronously if the topic exists and its queue is empty. The next request proceeds
+   * when `start` returns, without waiting for its promise.
    */
-  run<Result>(name: string, begin: (topic: Topic) => Promise<Result>): Promise<Result> {
+  run<Result>(name: string, start: (topic: Topic) => Promise<Result>): Promise<Result> {
     const topic = this.#waiting.has(name) ? undefined : this.#topics.get(name);
-    return topic === undefined ? this.#behindOthers(name, begin) : begin(topic);
+    return topic === undefined ? this.#enqueue(name, start) : start(topic);
   }
 
-  async #behindOthers<Result>(name: string, begin: (topic: Topic) => Promise<Result>): Promise<Result> {
+  async #enqueue<Result>(name: string, start: (topic: Topic) => Promise<Result>): Promise<Result> {
     this.#waiting.set(name, (this.#waiting.get(name) ?? 0) + 1);
-    let begun: Promise<Result>;
+    let started: Promise<Result>;
     try {
-      begun = begin(await this.#topics.getInTurn(name));
+      started = start(await this.#topics.getOrCreateQueued(name));
     } finally {
-      const left = this.#waiting.get(name)! - 1;
-      if (left === 0) this.#waiting.delete(name);
-      else this.#waiting.set(name, left);
+      const remaining = this.#waiting.get(name)! - 1;
+      if (remaining === 0) this.#waiting.delete(name);
+      else this.#waiting.set(name, remaining);
     }
-    return await begun;
+    return await started;
   }
 }
 
-/** A partition's batches that wait for their turn or have it. */
-interface Lane {
-  readonly turns: Mutex;
+/** The queue of one partition. `count` includes the running conversion. */
+interface PartitionQueue {
+  readonly mutex: Mutex;
   count: number;
 }
 
 /**
- * Where batches are opened and compressed before they are appended. Those of one partition take turns, so that they are
- * appended in the order in which they came. Of all partitions a few work at once, since each may take as much memory as
- * its batch expands to; a partition asks for its next batch when the one before is done, so that none can take all places.
+ * Schedules the decompression and recompression of batches before they are appended. Each partition's batches are
+ * converted in FIFO order, which preserves their append order. Total concurrency is limited, because each conversion
+ * can use as much memory as its batch expands to. A partition requests a slot only after its previous batch is done, so
+ * it cannot occupy all slots.
  */
 export class ConversionQueue {
-  readonly #lanes = new Map<string, Lane>();
-  readonly #places = new Semaphore(LIMITS.produceConversionsMax);
+  readonly #queues = new Map<string, PartitionQueue>();
+  readonly #slots = new Semaphore(LIMITS.produceConversionsMax);
   #count = 0;
 
   /** Whether batches of this partition are being prepared: new batches must queue behind them. */
   isBusy(partition: string): boolean {
-    return this.#count > 0 && this.#lanes.has(partition);
+    return this.#count > 0 && this.#queues.has(partition);
   }
 
-  /** Runs `begin` in the partition's turn. The turn ends when `begin` has, not when what it has begun has. */
-  async run<Result>(partition: string, begin: () => Promise<{ readonly begun: Promise<Result> }>): Promise<Result> {
+  /**
+   * Runs `start` after the partition's earlier conversions. The next one proceeds when `start` resolves, without
+   * waiting for `started`.
+   */
+  async run<Result>(partition: string, start: () => Promise<{ readonly started: Promise<Result> }>): Promise<Result> {
     if (this.#count >= LIMITS.produceWaitsMax) {
-      throw new SentinelError("overloaded", `${this.#count} produce requests wait to be prepared, which is the limit`);
+      throw new SentinelError(
+        "overloaded",
+        "Too many produce requests are waiting for compression or decompression: the limit is " +
+          `${LIMITS.produceWaitsMax}`,
+      );
     }
-    let lane = this.#lanes.get(partition);
-    if (lane === undefined) this.#lanes.set(partition, lane = { turns: new Mutex(), count: 0 });
+    let queue = this.#queues.get(partition);
+    if (queue === undefined) this.#queues.set(partition, queue = { mutex: new Mutex(), count: 0 });
     this.#count += 1;
-    lane.count += 1;
+    queue.count += 1;
     try {
-      const { begun } = await lane.turns.run(() => this.#places.run(begin));
-      return await begun;
+      const { started } = await queue.mutex.run(() => this.#slots.run(start));
+      return await started;
     } finally {
       this.#count -= 1;
-      lane.count -= 1;
-      if (lane.count === 0) this.#lanes.delete(partition);
+      queue.count -= 1;
+      if (queue.count === 0) this.#queues.delete(partition);
     }
   }
 }

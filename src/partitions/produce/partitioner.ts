@@ -3,23 +3,25 @@ import { fnv1a } from "../../bytes/fnv1a.ts";
 import { murmur2, toPositive } from "../../bytes/murmur2.ts";
 
 /**
- * Chooses the partition for a record that names none. `murmur2`: by key as the Java client does it; `fnv1a`: by key as
- * Sentinel's hash partitioner does it; `round-robin`: each record the next one, keys or not. With the first two,
- * records without a key go round robin request by request.
+ * The partitioner for records that specify no partition. `murmur2` hashes the key like the Java client, `fnv1a` hashes
+ * it with FNV-1a, and `round-robin` rotates per record and ignores keys. With the first two, records without a key
+ * rotate per request.
  */
 export type PartitionerName = "murmur2" | "fnv1a" | "round-robin";
 
-/** As the Java client spreads keyed records: murmur2, made positive, modulo. Records of one key share a partition. */
+/**
+ * The Java client's partitioner for keyed records: the positive murmur2 hash of the key, modulo the partition count.
+ */
 export function murmur2Partition(key: Uint8Array, partitionCount: number): PartitionId {
   return toPositive(murmur2(key)) % partitionCount;
 }
 
-/** Sentinel's hash partitioner: FNV-1a 32-bit of the key, modulo; an empty key goes to partition 0. */
+/** The 32-bit FNV-1a hash of the key, modulo the partition count. An empty key goes to partition 0. */
 export function fnv1aPartition(key: Uint8Array, partitionCount: number): PartitionId {
   return key.length === 0 ? 0 : fnv1a(key) % partitionCount;
 }
 
-/** Sentinel's round robin: the counter goes up first, so that the first pick of several is 1. */
+/** The counter is incremented before use, so the first pick among several partitions is 1. */
 export class RoundRobin {
   #count = 0;
 
@@ -29,7 +31,10 @@ export class RoundRobin {
   }
 }
 
-/** Picks partitions by the broker's setting. One for the whole broker: its round robin goes on from call to call. */
+/**
+ * Applies the configured partitioner. The broker has one instance, so the round-robin position persists across
+ * requests.
+ */
 export class Partitioner {
   readonly #name: PartitionerName;
   readonly #roundRobin = new RoundRobin();
@@ -38,12 +43,12 @@ export class Partitioner {
     this.#name = name;
   }
 
-  /** For a call, or a batch, whose records have no key. */
+  /** Returns the partition for a request or batch whose records have no key. */
   next(partitionCount: number): PartitionId {
     return this.#roundRobin.next(partitionCount);
   }
 
-  /** The partition that the record's own key or turn decides; null: it goes with the others of its call. */
+  /** Returns the partition of one record, or null if it should go with the other keyless records of its request. */
   partitionOf(key: Uint8Array | null, partitionCount: number): PartitionId | null {
     if (this.#name === "round-robin") return this.#roundRobin.next(partitionCount);
     if (key === null) return null;

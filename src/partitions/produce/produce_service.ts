@@ -1,9 +1,12 @@
-/** Appending: what `BrokerApi.produceRecords` and `produceBatch` do between a topic and its replicas. */
+/**
+ * The produce path of `BrokerApi.produceRecords` and `produceBatch`: partitioning, validation, and appending to local
+ * replicas.
+ */
 import { SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
-import { confirmedRefusal, type Replica, type ReplicaAppend } from "../../cluster/replica.ts";
+import { confirmRejection, type Replica, type ReplicaAppend } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
@@ -18,8 +21,8 @@ import {
   BatchValidator,
   convertedBatch,
   decompressProduced,
+  decompressProducedSync,
   needsRecompression,
-  openSmallProduced,
 } from "./batch_validator.ts";
 import { type TopicSettings, topicSettings } from "../../metadata/topic_config.ts";
 import { assertTopicName } from "../../metadata/topic_name.ts";
@@ -41,33 +44,33 @@ export interface ProducerOptions {
   readonly compression: Compression;
   readonly buffers: BufferPool;
   readonly autoCreate: boolean;
-  /** The durability to report when there is no disk, and so no sync. */
+  /** True if the broker has no disk, in which case acknowledgements report the durability `memory`. */
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
-  readonly stepTimes: ProduceStageLatencies;
+  readonly stageLatencies: ProduceStageLatencies;
 }
 
 interface CheckedBatch {
   readonly chosen: PartitionId;
   readonly settings: TopicSettings;
-  readonly check: BatchValidator;
-  /** Whether the records were checked, too. */
+  readonly validator: BatchValidator;
+  /** Whether the records were validated as well as the header. */
   readonly isChecked: boolean;
 }
 
 export class ProduceService {
   readonly #options: ProducerOptions;
   readonly #partitioner: Partitioner;
-  readonly #firstBatches: FirstSequenceGuard;
-  readonly #turns: TopicCreationQueue;
-  readonly #lanes = new ConversionQueue();
-  /** Bytes of calls that are appended and not yet acknowledged. */
+  readonly #firstSequenceGuard: FirstSequenceGuard;
+  readonly #creationQueue: TopicCreationQueue;
+  readonly #conversionQueue = new ConversionQueue();
+  /** Bytes that have been appended but not yet acknowledged. */
   #pendingBytes = 0;
 
   constructor(options: ProducerOptions) {
     this.#options = options;
-    this.#firstBatches = new FirstSequenceGuard(options.clock);
-    this.#turns = new TopicCreationQueue(options.topics);
+    this.#firstSequenceGuard = new FirstSequenceGuard(options.clock);
+    this.#creationQueue = new TopicCreationQueue(options.topics);
     this.#partitioner = new Partitioner(options.partitioner);
   }
 
@@ -77,88 +80,96 @@ export class ProduceService {
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const nowMs = this.#options.clock.nowMs();
-    const known = this.#options.topics.get(name);
-    const settings = known?.settings ?? this.#settingsOfNew(name);
-    const partitionCount = known?.entry.partitions ?? this.#options.topics.partitionsDefault;
-    const runs = this.route(name, records, partitionCount);
-    // Everything is checked before a topic is made or a byte written.
+    const existing = this.#options.topics.get(name);
+    const settings = existing?.settings ?? this.#settingsForNewTopic(name);
+    const partitionCount = existing?.entry.partitions ?? this.#options.topics.partitionsDefault;
+    const byPartition = this.route(name, records, partitionCount);
+    // Validate everything before creating the topic or writing anything.
     const { buffers } = this.#options;
-    const built = runs.map((run) => ({
-      run,
+    const built = byPartition.map((partitionRecords) => ({
+      run: partitionRecords,
       batches: buildBatches(
-        splitIntoBatches(run, settings, nowMs),
+        splitIntoBatches(partitionRecords, settings, nowMs),
         settings,
         { nowMs, buffers },
-        sequenced(options.producer, run.partition),
+        sequenced(options.producer, partitionRecords.partition),
       ),
     }));
-    const outcomes = await this.#turns.run(
+    const outcomes = await this.#creationQueue.run(
       name,
-      (topic) => Promise.all(built.map(({ run, batches }) => this.appendRun(topic, run, batches, options))),
+      (topic) =>
+        Promise.all(
+          built.map(({ run: partitionRecords, batches }) =>
+            this.appendToPartition(topic, partitionRecords, batches, options)
+          ),
+        ),
     );
     for (const outcome of outcomes) if (!outcome.ok && isOffsetMismatch(outcome.error)) throw outcome.error;
     return outcomes;
   }
 
-  /** The records by partition, all of them such as the topic takes. */
-  checkedRuns({ entry, settings }: Topic, records: readonly ProducerRecord[]): readonly PartitionRecords[] {
-    const runs = this.route(entry.name, records, entry.partitions);
+  /** Groups the records by partition and validates them against the topic's config. */
+  routeAndValidate({ entry, settings }: Topic, records: readonly ProducerRecord[]): readonly PartitionRecords[] {
+    const byPartition = this.route(entry.name, records, entry.partitions);
     const nowMs = this.#options.clock.nowMs();
-    for (const run of runs) splitIntoBatches(run, settings, nowMs);
-    return runs;
+    for (const partitionRecords of byPartition) splitIntoBatches(partitionRecords, settings, nowMs);
+    return byPartition;
   }
 
-  /** For a batch that may go to any partition. */
+  /** Picks the partition for a batch that specifies none. */
   nextPartition(partitionCount: number): PartitionId {
     return this.#partitioner.next(partitionCount);
   }
 
-  /** Fails unless the topic that is missing may be made, and the records are such as it would take. */
+  /** Throws unless the missing topic can be auto-created and would accept the records. */
   assertMayCreateFor(name: string, records: readonly ProducerRecord[]): void {
     const { clock, topics } = this.#options;
-    const settings = this.#settingsOfNew(name);
-    for (const run of this.route(name, records, topics.partitionsDefault)) {
-      splitIntoBatches(run, settings, clock.nowMs());
+    const settings = this.#settingsForNewTopic(name);
+    for (const partitionRecords of this.route(name, records, topics.partitionsDefault)) {
+      splitIntoBatches(partitionRecords, settings, clock.nowMs());
     }
   }
 
-  /** Makes the topic that is missing; fails as `assertMayCreateFor` does. */
+  /** Auto-creates the missing topic. Fails like `assertMayCreateFor`. */
   async createFor(name: string, records: readonly ProducerRecord[]): Promise<Topic> {
     this.assertMayCreateFor(name, records);
     return await this.#options.topics.getOrCreate(name);
   }
 
   /**
-   * Checks all that needs no long work, and chooses the partition. A topic that is missing is taken for one that has just been
-   * made: fails unless it may be.
+   * Runs the inexpensive checks and picks the partition. If the topic is missing, validates against the config that it
+   * would be created with, and throws if it cannot be auto-created.
    */
   checkBatch(name: string, partition: PartitionId | null, batch: RecordBatch): CheckedBatch {
     assertNotInternal(name);
     const { clock, topics, compression } = this.#options;
-    const known = topics.get(name);
-    const settings = known?.settings ?? this.#settingsOfNew(name);
-    const partitionCount = known?.entry.partitions ?? topics.partitionsDefault;
+    const existing = topics.get(name);
+    const settings = existing?.settings ?? this.#settingsForNewTopic(name);
+    const partitionCount = existing?.entry.partitions ?? topics.partitionsDefault;
     const chosen = partition ?? this.nextPartition(partitionCount);
     assertPartition(name, chosen, partitionCount);
-    // Checked in this one place for every protocol: a damaged batch that got in would be taken for a damaged disk later.
-    if (!batch.hasValidCrc()) throw new SentinelError("corrupt_batch", "The batch does not agree with its checksum");
-    const check = new BatchValidator(batch, settings, clock.nowMs(), partitionName(name, chosen));
-    check.checkHeader();
-    // There are no transactions yet. Every client gives up at once on this answer of Kafka's; others it would try again.
+    // Verified here for every protocol, because a corrupt batch that was stored would later look like disk corruption.
+    if (!batch.hasValidCrc()) {
+      throw new SentinelError("corrupt_batch", "The batch's checksum does not match its contents");
+    }
+    const validator = new BatchValidator(batch, settings, clock.nowMs(), partitionName(name, chosen));
+    validator.checkHeader();
+    // Transactions are not supported. Kafka clients treat this error as fatal, whereas they would retry others.
     if (batch.isTransactional) {
       throw new SentinelError(
         "forbidden_transactional_id",
-        "This broker has no transactions: the batch belongs to one",
+        "The batch is transactional, but this broker does not support transactions",
       );
     }
-    // A client may be wrong about what it has compressed, so every batch is opened: a small one now, others in their turn.
-    const plain = batch.codec === "none" ? null : openSmallProduced(batch, compression);
+    // Compressed contents cannot be trusted, so every batch is decompressed: small ones here, large ones in the
+    // conversion queue.
+    const plain = batch.codec === "none" ? null : decompressProducedSync(batch, compression);
     const isChecked = batch.codec === "none" || plain !== null;
-    if (isChecked) check.checkRecords(plain);
-    return { chosen, settings, check, isChecked };
+    if (isChecked) validator.checkRecords(plain);
+    return { chosen, settings, validator, isChecked };
   }
 
-  /** Throws at once for what `checkBatch` refuses. */
+  /** Throws synchronously if `checkBatch` rejects the batch. */
   produceBatch(
     name: string,
     partition: PartitionId | null,
@@ -166,7 +177,7 @@ export class ProduceService {
     options: ProduceOptions,
   ): Promise<ProduceAck> {
     const { clock, compression } = this.#options;
-    const { chosen, settings, check, isChecked } = this.checkBatch(name, partition, batch);
+    const { chosen, settings, validator, isChecked } = this.checkBatch(name, partition, batch);
     const inPartition = partitionName(name, chosen);
     const append = (stored: RecordBatch, topic: Topic): Promise<ProduceAck> => {
       if (stored.sizeBytes > settings.replica.log.segmentBytes) throw largerThanSegment(stored.sizeBytes, settings);
@@ -175,20 +186,20 @@ export class ProduceService {
       return grownBytes > 0 ? appended.then((ack) => ({ ...ack, grownBytes })) : appended;
     };
     const converts = needsRecompression(batch, settings);
-    return this.#turns.run(name, (topic) => {
-      if (isChecked && !converts && !this.#lanes.isBusy(inPartition)) return append(batch, topic);
-      return this.#lanes.run(inPartition, async () => {
+    return this.#creationQueue.run(name, (topic) => {
+      if (isChecked && !converts && !this.#conversionQueue.isBusy(inPartition)) return append(batch, topic);
+      return this.#conversionQueue.run(inPartition, async () => {
         // Decompressed records are not kept while the batch waits: no budget counts that memory.
-        const mustOpen = batch.codec !== "none" && (converts || !isChecked);
-        const opened = mustOpen ? await decompressProduced(batch, compression) : null;
-        if (opened !== null && !isChecked) await check.checkManyRecords(opened, clock);
-        return { begun: append(await convertedBatch(batch, opened, settings, compression), topic) };
+        const mustDecompress = batch.codec !== "none" && (converts || !isChecked);
+        const decompressed = mustDecompress ? await decompressProduced(batch, compression) : null;
+        if (decompressed !== null && !isChecked) await validator.checkManyRecords(decompressed, clock);
+        return { started: append(await convertedBatch(batch, decompressed, settings, compression), topic) };
       });
     });
   }
 
   /** The settings that a missing topic would be created with, or `unknown_topic`. */
-  #settingsOfNew(name: string): TopicSettings {
+  #settingsForNewTopic(name: string): TopicSettings {
     assertTopicName(name);
     if (!this.#options.autoCreate) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
     const { brokerConfigs, configDefaults } = this.#options.topics;
@@ -201,7 +212,7 @@ export class ProduceService {
    */
   route(name: string, records: readonly ProducerRecord[], partitionCount: number): PartitionRecords[] {
     assertNotInternal(name);
-    const runs = new Map<
+    const byPartition = new Map<
       PartitionId,
       { topic: string; partition: PartitionId; records: RecordInput[]; indexes: number[] }
     >();
@@ -216,44 +227,51 @@ export class ProduceService {
         chosen = this.#partitioner.partitionOf(record.key, partitionCount) ??
           (sticky ??= this.#partitioner.next(partitionCount));
       }
-      const run = runs.get(chosen);
-      if (run === undefined) runs.set(chosen, { topic: name, partition: chosen, records: [record], indexes: [index] });
-      else {
-        run.records.push(record);
-        run.indexes.push(index);
+      const partitionRecords = byPartition.get(chosen);
+      if (partitionRecords === undefined) {
+        byPartition.set(chosen, { topic: name, partition: chosen, records: [record], indexes: [index] });
+      } else {
+        partitionRecords.records.push(record);
+        partitionRecords.indexes.push(index);
       }
     }
-    return [...runs.values()].sort((left, right) => left.partition - right.partition);
+    return [...byPartition.values()].sort((left, right) => left.partition - right.partition);
   }
 
-  /** Appends what `splitIntoBatches` and `buildBatches` made of a run. Does not fail for what the partition refuses. */
-  async appendRun(
+  /**
+   * Appends the batches that were built for one partition. A rejection by the partition is returned as a failed
+   * outcome.
+   */
+  async appendToPartition(
     topic: Topic,
-    run: PartitionRecords,
+    partitionRecords: PartitionRecords,
     batches: readonly RecordBatch[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome> {
-    const partition = partitionName(topic.entry.name, run.partition);
+    const partition = partitionName(topic.entry.name, partitionRecords.partition);
     const { compression } = this.#options;
     const append = (stored: readonly RecordBatch[]): Promise<ProduceAck> =>
-      this.#append(topic, replicaOf(topic, run.partition), stored, options, 2);
+      this.#append(topic, replicaOf(topic, partitionRecords.partition), stored, options, 2);
     try {
       const isReady = !batches.some((batch) => needsRecompression(batch, topic.settings)) &&
-        !this.#lanes.isBusy(partition);
-      const ack = isReady ? await append(batches) : await this.#lanes.run(partition, async () => {
+        !this.#conversionQueue.isBusy(partition);
+      const ack = isReady ? await append(batches) : await this.#conversionQueue.run(partition, async () => {
         const stored: RecordBatch[] = [];
         for (const batch of batches) stored.push(await convertedBatch(batch, null, topic.settings, compression));
-        return { begun: append(stored) };
+        return { started: append(stored) };
       });
-      return { ok: true, ack, indexes: run.indexes };
+      return { ok: true, ack, indexes: partitionRecords.indexes };
     } catch (error) {
-      return { ok: false, partition: run.partition, error, indexes: run.indexes };
+      return { ok: false, partition: partitionRecords.partition, error, indexes: partitionRecords.indexes };
     } finally {
       for (const batch of batches) batch.refCount?.release();
     }
   }
 
-  /** `copies`: how often the records are in memory. Those of which we have built batches are in their request, too. */
+  /**
+   * `copies` is the number of copies of the records in memory. Records that the broker batched are also held in the
+   * request.
+   */
   #append(
     topic: Topic,
     replica: Replica,
@@ -262,7 +280,9 @@ export class ProduceService {
     copies = 1,
   ): Promise<ProduceAck> {
     const store = (guarded: ProduceOptions) => this.#store(topic, replica, batches, guarded, copies);
-    return batches[0]!.hasProducerId ? this.#firstBatches.guard(replica, batches[0]!, options, store) : store(options);
+    return batches[0]!.hasProducerId
+      ? this.#firstSequenceGuard.guard(replica, batches[0]!, options, store)
+      : store(options);
   }
 
   async #store(
@@ -276,24 +296,31 @@ export class ProduceService {
     const heldBytes = copies * bytes;
     const bytesMax = LIMITS.brokerPendingBytesMax * (bytes <= LIMITS.smallRequestBytesMax ? 1 : 0.75);
     if (this.#pendingBytes > 0 && this.#pendingBytes + heldBytes > bytesMax) {
-      throw new SentinelError("overloaded", `${this.#pendingBytes} bytes wait to be stored; the limit is ${bytesMax}`);
+      throw new SentinelError(
+        "overloaded",
+        `Too many bytes are waiting to be stored: ${this.#pendingBytes}; the limit is ${bytesMax}`,
+      );
     }
     this.#pendingBytes += heldBytes;
     const release = (): void => void (this.#pendingBytes -= heldBytes);
     let isQueued = false;
     try {
-      const { clock, stepTimes } = this.#options;
+      const { clock, stageLatencies } = this.#options;
       const queuedMs = clock.monotonicMs();
-      for (let room = replica.waitForRoom(); room !== null; room = replica.waitForRoom()) await room;
+      for (let capacity = replica.waitForCapacity(); capacity !== null; capacity = replica.waitForCapacity()) {
+        await capacity;
+      }
       const appendedMs = clock.monotonicMs();
-      stepTimes.queue.record(appendedMs - queuedMs);
+      stageLatencies.queue.record(appendedMs - queuedMs);
       assertExpectedOffset(replica, options);
-      if (options.followsFirst) assertKnown(replica, batches[0]!);
+      if (options.followsFirst) assertProducerKnown(replica, batches[0]!);
       const { first, acknowledged, original } = appendBatches(replica, batches);
-      // A queued batch takes room until it is stored, even if no caller waits for it.
+      // A queued batch uses memory until it is stored, even if no caller waits for it.
       acknowledged.then(() => {
         release();
-        if (original === undefined && isReplicated(topic)) stepTimes.replicate.record(clock.monotonicMs() - appendedMs);
+        if (original === undefined && isReplicated(topic)) {
+          stageLatencies.replicate.record(clock.monotonicMs() - appendedMs);
+        }
       }, release);
       isQueued = true;
       let count = 0;
@@ -314,23 +341,23 @@ export class ProduceService {
         durability: this.durabilityOf(topic, options),
       };
     } catch (thrown) {
-      const isByLog = thrown instanceof SentinelError &&
+      const dependsOnLogState = thrown instanceof SentinelError &&
         ["out_of_order_sequence", "offset_mismatch"].includes(thrown.code);
-      throw isByLog ? await confirmedRefusal(replica, thrown) : thrown;
+      throw dependsOnLogState ? await confirmRejection(replica, thrown) : thrown;
     } finally {
       if (!isQueued) release();
     }
   }
 
-  /** What an acknowledgement stands on. */
+  /** Returns the durability that an acknowledgement guarantees. */
   durabilityOf(topic: Topic, options: ProduceOptions): AckDurability {
     if (this.#options.inMemory || options.acks === "none") return "memory";
     return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;
   }
 }
 
-function assertKnown(replica: Replica, { producerId, baseSequence }: RecordBatch): void {
-  // A replica that takes no records says why.
+function assertProducerKnown(replica: Replica, { producerId, baseSequence }: RecordBatch): void {
+  // A replica that is not the leader or has failed reports its own error on append.
   if (!replica.isLeader || replica.failure !== null || replica.producer(producerId) !== null) return;
   throw new SentinelError(
     "out_of_order_sequence",
@@ -372,8 +399,8 @@ function unknownPartitions(name: string, records: readonly ProducerRecord[], par
 }
 
 /**
- * Several batches of one producer are checked one after another, and appended in one go. A failure in the middle leaves
- * the earlier batches stored. The caller finds out from the producer's state.
+ * Appends an idempotent producer's batches one by one in the same tick, so that each sequence number is checked. If one
+ * fails, the earlier ones remain stored, which the caller can detect from the producer's state.
  */
 function appendBatches(replica: Replica, batches: readonly RecordBatch[]): ReplicaAppend {
   if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches);
@@ -387,7 +414,7 @@ function appendBatches(replica: Replica, batches: readonly RecordBatch[]): Repli
   return { first, acknowledged: allSettled(all) };
 }
 
-/** Waits for all, whatever becomes of them, then fails with the first failure. */
+/** Waits for all promises to settle, then rejects with the first failure, if any. */
 async function allSettled(promises: readonly Promise<void>[]): Promise<void> {
   const failed = (await Promise.allSettled(promises)).find(({ status }) => status === "rejected");
   if (failed?.status === "rejected") throw failed.reason;
@@ -398,8 +425,8 @@ export function isOffsetMismatch(thrown: unknown): boolean {
 }
 
 /**
- * Fails with `offset_mismatch` unless the log ends at the offset that the caller expects, if it expects one. Trailing Raft
- * control batches do not count, so an election does not fail a conditional append.
+ * Fails with `offset_mismatch` unless the log ends at the offset that the caller expects, if it expects one. Trailing
+ * Raft control batches do not count, so an election does not fail a conditional append.
  */
 export function assertExpectedOffset(replica: Replica, options: ProduceOptions): void {
   const { expectedOffset } = options;

@@ -7,7 +7,7 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { ConfigEntry, ConfigSource, ConfigType } from "../../metadata/config_entry.ts";
-import { topicNameFault } from "../../metadata/topic_name.ts";
+import { validateTopicName } from "../../metadata/topic_name.ts";
 import type { TopicChange } from "../../partitions/types.ts";
 import { type AdminError, adminError, NO_ADMIN_ERROR } from "./admin_error.ts";
 import { repeated } from "./errors.ts";
@@ -119,7 +119,7 @@ async function alterTopic(
     return NO_ADMIN_ERROR;
   } catch (thrown) {
     if (!(thrown instanceof SentinelError) || thrown.code !== "unknown_topic") return adminError(thrown, context);
-    const nameError = topicNameFault(name);
+    const nameError = validateTopicName(name);
     if (nameError !== null) return { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };
     return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: `The topic '${name}' does not exist.` };
   }

@@ -4,7 +4,7 @@ import { asSentinelError, type ErrorCode, SentinelError } from "../../base/error
 import { LIMITS } from "../../base/limits.ts";
 import { ClientIdCache } from "../../broker/dispatcher.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
-import { workWithin } from "../../security/quotas.ts";
+import { runWithinQuota } from "../../security/quotas.ts";
 import {
   handleBalance,
   handleClusterStatus,
@@ -128,7 +128,7 @@ export class NativeSession {
       const startedMs = clock.monotonicMs();
       const { allowance } = this.#context.broker.security;
       const task = () => this.#dispatch(name, payload, refCount);
-      const reply = await (PRE_AUTH_APIS.has(name) ? task() : workWithin(allowance, task));
+      const reply = await (PRE_AUTH_APIS.has(name) ? task() : runWithinQuota(allowance, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
       return allowance.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
     } catch (thrown) {

@@ -5,7 +5,7 @@ import type { Replica } from "../../../src/cluster/replica.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { batchOf } from "../../storage/log_fixture.ts";
 
-/** A partition of batches with one record each, which counts the bytes that are read of it. */
+/** A fake replica with one record per batch, which counts the bytes read from it. */
 class CountedReplica {
   readonly batches: RecordBatch[] = [];
   readBytes = 0;
@@ -36,40 +36,43 @@ class CountedReplica {
     return read;
   }
 
-  awaited(maxBytes = 1_000_000): AccumulatedBytes {
+  accumulated(maxBytes = 1_000_000): AccumulatedBytes {
     return new AccumulatedBytes([{ replica: this as unknown as Replica, offset: 0, maxBytes, batches: [] }]);
   }
 }
 
-test("each batch that comes while a fetch waits is read once to be counted", async () => {
+test("AccumulatedBytes reads each new batch only once", async () => {
   const replica = new CountedReplica();
-  const awaited = replica.awaited();
+  const accumulated = replica.accumulated();
   replica.append();
   const batchBytes = replica.batches[0]!.sizeBytes;
   for (let count = 1; count < 100; count += 1) {
-    assert.equal(await awaited.reach(100 * batchBytes), false, `${count} batches`);
+    assert.equal(await accumulated.reach(100 * batchBytes), false, `${count} batches`);
     replica.append();
   }
-  assert.equal(await awaited.reach(100 * batchBytes), true);
-  assert.ok(replica.readBytes <= 100 * batchBytes, `${replica.readBytes} bytes were read of ${100 * batchBytes}`);
+  assert.equal(await accumulated.reach(100 * batchBytes), true);
+  assert.ok(
+    replica.readBytes <= 100 * batchBytes,
+    `read ${replica.readBytes} bytes, expected at most ${100 * batchBytes}`,
+  );
 });
 
-test("the next batch is not looked at when any batch would be enough", async () => {
+test("AccumulatedBytes does not read the next batch if any batch would be enough", async () => {
   const replica = new CountedReplica();
-  const awaited = replica.awaited();
-  assert.equal(await awaited.reach(1), false);
+  const accumulated = replica.accumulated();
+  assert.equal(await accumulated.reach(1), false);
   replica.append();
-  assert.equal(await awaited.reach(1), true);
+  assert.equal(await accumulated.reach(1), true);
   assert.equal(replica.readBytes, 0);
 });
 
-test("a partition counts up to what the fetch takes of it, and one that cannot be read ends the wait", async () => {
+test("AccumulatedBytes counts a partition only up to its byte limit, and ends the wait on a read error", async () => {
   const replica = new CountedReplica();
-  const awaited = replica.awaited(300);
+  const accumulated = replica.accumulated(300);
   for (let count = 0; count < 5; count += 1) replica.append();
-  assert.equal(await awaited.reach(301), false);
-  assert.equal(await awaited.reach(300), true);
+  assert.equal(await accumulated.reach(301), false);
+  assert.equal(await accumulated.reach(300), true);
   const failing = new CountedReplica();
   failing.failure = new Error("closed");
-  assert.equal(await failing.awaited().reach(1), true);
+  assert.equal(await failing.accumulated().reach(1), true);
 });

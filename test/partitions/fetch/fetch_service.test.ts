@@ -5,11 +5,11 @@ import { MemoryBudget } from "../../../src/server/memory_budget.ts";
 import { fetchOne, isLogOf, openBroker, produce, values, valuesOf } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
-/** Whether a promise is still open after all that could run has run. */
+/** Whether a promise is still pending after all runnable tasks have run. */
 async function isPending(promise: Promise<unknown>): Promise<boolean> {
   let isSettled = false;
   promise.then(() => (isSettled = true), () => (isSettled = true));
-  for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setTimeout(resolve, 0));
+  for (let tick = 0; tick < 50; tick++) await new Promise((resolve) => setTimeout(resolve, 0));
   return !isSettled;
 }
 
@@ -20,7 +20,7 @@ const one = (topic: string, offset: number | "earliest" | "latest", maxBytes = 1
   maxBytes,
 });
 
-test("a fetch waits for minBytes, and its time runs by the clock", async () => {
+test("fetch() waits for minBytes until waitMs expires", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await produce(broker, "orders", "first");
@@ -39,7 +39,7 @@ test("a fetch waits for minBytes, and its time runs by the clock", async () => {
   assert.deepEqual(valuesOf((await woken.result)[0]!), ["second"]);
 });
 
-test("latest is fixed when the fetch starts, and is not the beginning", async () => {
+test("fetch() resolves the offset latest once, at the start of the request", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "old");
@@ -50,7 +50,7 @@ test("latest is fixed when the fetch starts, and is not the beginning", async ()
   assert.deepEqual([fetched!.offset, valuesOf(fetched!)], [1, ["new"]]);
 });
 
-test("the first batch of the whole answer is returned whole, and only that one passes a bound", async () => {
+test("fetch() lets only the first batch of the response exceed the byte limits", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { partitions: 3 });
@@ -69,7 +69,7 @@ test("the first batch of the whole answer is returned whole, and only that one p
   assert.deepEqual(wide.map(({ batches }) => batches.length), [0, 1, 1]);
 });
 
-test("a fetch reads on over the end of a segment", async () => {
+test("fetch() reads across segment boundaries", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { config: { "segment.bytes": "200" } });
@@ -80,7 +80,7 @@ test("a fetch reads on over the end of a segment", async () => {
   assert.deepEqual(await values(again.broker, "orders"), expected);
 });
 
-test("offsets outside a partition, unknown topics and partitions are answered in their place, at once", async () => {
+test("fetch() immediately returns per-partition errors for out-of-range offsets and unknown topics and partitions", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "value");
@@ -104,23 +104,23 @@ test("offsets outside a partition, unknown topics and partitions are answered in
   assert.equal(fetched[1]!.error!.facts["tail"], 1);
 });
 
-test("a topic or partition that is not there lets the others wait; any other fault is answered at once", async () => {
+test("fetch() keeps waiting despite an unknown topic or partition, but returns immediately on other errors", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await produce(broker, "orders", "value");
-  const ask = (...partitions: readonly ReturnType<typeof one>[]) =>
+  const fetchPartitions = (...partitions: readonly ReturnType<typeof one>[]) =>
     broker.fetch({ partitions, minBytes: 1, waitMs: 1_000, maxBytes: 1_000 }).result;
   const [noTopic, noPartition] = [one("none", 0), one("orders", 0, 1_000, 9)];
-  const alone = await ask(noTopic, noPartition);
-  assert.deepEqual(alone.map(({ error }) => error?.code), ["unknown_topic", "unknown_partition"]);
-  assert.equal((await ask(one("orders", 1), one("orders", 7)))[1]!.error?.code, "offset_out_of_range");
-  const waiting = ask(noTopic, one("orders", 1), noPartition);
+  const onlyMissing = await fetchPartitions(noTopic, noPartition);
+  assert.deepEqual(onlyMissing.map(({ error }) => error?.code), ["unknown_topic", "unknown_partition"]);
+  assert.equal((await fetchPartitions(one("orders", 1), one("orders", 7)))[1]!.error?.code, "offset_out_of_range");
+  const waiting = fetchPartitions(noTopic, one("orders", 1), noPartition);
   assert.ok(await isPending(waiting));
   clock.advance(1_000);
   assert.deepEqual((await waiting).map(({ error }) => error?.code), ["unknown_topic", undefined, "unknown_partition"]);
 });
 
-test("cancel() and a stop end a wait with what is there; a deleted topic ends it with unknown_topic", async () => {
+test("fetch() returns the available data on cancel() or shutdown, and unknown_topic on topic deletion", async () => {
   const opened = await openBroker();
   const { broker, clock } = opened;
   for (const topic of ["a", "b", "c"]) await produce(broker, topic, "value");
@@ -134,12 +134,12 @@ test("cancel() and a stop end a wait with what is there; a deleted topic ends it
   assert.equal((await deleted.result)[0]!.error?.code, "unknown_topic");
   broker.endWaits();
   assert.deepEqual((await stopped.result)[0]!.batches, []);
-  assert.deepEqual((await wait("c").result)[0]!.batches, [], "after a stop began nothing waits");
+  assert.deepEqual((await wait("c").result)[0]!.batches, [], "a fetch must not wait after shutdown has started");
   await broker.close();
-  assert.equal(clock.pending, 0, "no timer is left");
+  assert.equal(clock.pending, 0, "no timer may remain");
 });
 
-test("readers see nothing that is not durable, and no gaps", async () => {
+test("fetch() returns only durable records, without gaps", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   await produce(broker, "orders", "durable");
@@ -156,7 +156,7 @@ test("readers see nothing that is not durable, and no gaps", async () => {
   assert.deepEqual(await values(broker, "orders"), ["durable", "not yet"]);
 });
 
-test("nonsense in a fetch is an answer, never an exception", async () => {
+test("fetch() does not throw for invalid limits or an empty partition list", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "value");
@@ -170,7 +170,7 @@ test("nonsense in a fetch is an answer, never an exception", async () => {
   assert.ok(error instanceof SentinelError && error.code === "unknown_partition");
 });
 
-test("a fetch that names a topic's id reads nothing of another topic with its name", async () => {
+test("fetch() with a topic id fails with topic_id_mismatch after the topic is recreated", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "old");
@@ -184,24 +184,24 @@ test("a fetch that names a topic's id reads nothing of another topic with its na
   assert.deepEqual([fetched!.error?.code, fetched!.batches.length], ["topic_id_mismatch", 0]);
 });
 
-test("a fetch of a whole topic ends its wait when the topic gets partitions; others wait on", async () => {
+test("fetch() with partitionsKnown returns when partitions are added; other fetches keep waiting", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { partitions: 1 });
   const request = { partitions: [one("orders", 0)], minBytes: 1, waitMs: 1_000, maxBytes: 1_000 };
-  const whole = broker.fetch({ ...request, partitionsKnown: 1 });
-  const some = broker.fetch(request);
-  assert.ok(await isPending(whole.result));
+  const allPartitions = broker.fetch({ ...request, partitionsKnown: 1 });
+  const listedPartitions = broker.fetch(request);
+  assert.ok(await isPending(allPartitions.result));
   await broker.alterTopic("orders", { partitions: 2 });
-  assert.equal((await whole.result)[0]!.batches.length, 0);
-  // It came with the old number and was not waiting yet when the partition was added.
+  assert.equal((await allPartitions.result)[0]!.batches.length, 0);
+  // This fetch arrives with the old partition count after the partition was added.
   assert.equal((await broker.fetch({ ...request, partitionsKnown: 1 }).result)[0]!.batches.length, 0);
-  assert.ok(await isPending(some.result));
-  some.cancel();
-  await some.result;
+  assert.ok(await isPending(listedPartitions.result));
+  listedPartitions.cancel();
+  await listedPartitions.result;
 });
 
-test("while answers have no room, a reader that lacks up to 64 KiB is served from a reserve, and others wait", async () => {
+test("fetch() serves reads of up to 64 KiB from a reserve when response memory is exhausted; larger reads wait", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const { responses: memory } = new MemoryBudget(new ManualClock(), 8_000_000, 4_000_000);
@@ -212,7 +212,7 @@ test("while answers have no room, a reader that lacks up to 64 KiB is served fro
     pending.cancel();
     return (await pending.result)[0]!.batches.length > 0;
   };
-  // A batch has 72 bytes more than its one value.
+  // A batch with one record is 72 bytes larger than its value.
   for (const [topic, bytes] of [["below", 65_535], ["at", 65_536], ["above", 65_537]] as const) {
     await produce(broker, topic, "x".repeat(bytes - 72));
   }

@@ -1,4 +1,4 @@
-/** A partition in memory that can be compacted, trimmed, cut and damaged by hand: what an index of keys follows. */
+/** An in-memory replica for key index tests, which a test can compact, trim, truncate and corrupt. */
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
@@ -12,7 +12,7 @@ export function record(key: string | null, value: string | null): RecordInput {
   return { key: key === null ? null : bytes(key), value: value === null ? null : bytes(value), headers: [] };
 }
 
-export class TableReplica implements Replica {
+export class FakeReplica implements Replica {
   readonly topic = "tables";
   readonly partition = 0;
   readonly epoch = 0;
@@ -26,9 +26,9 @@ export class TableReplica implements Replica {
   startOffset = 0;
   batches: RecordBatch[] = [];
   reads = 0;
-  /** Reads fail with it. */
-  damage: SentinelError | null = null;
-  /** Called in front of each read. */
+  /** If set, reads fail with this error. */
+  readError: SentinelError | null = null;
+  /** Called before each read. */
   beforeRead: (() => void | Promise<void>) | null = null;
 
   get endOffset(): number {
@@ -43,7 +43,7 @@ export class TableReplica implements Replica {
     return this.endOffset;
   }
 
-  /** Appends the records as one batch; they are committed unless `isCommitted` says otherwise. */
+  /** Appends the records as one batch, and commits them unless `isCommitted` is false. */
   put(records: readonly RecordInput[], { isCommitted = true, isControl = false } = {}): number {
     const baseOffset = Math.max(this.endOffset, this.highWatermark);
     const nowMs = 1_700_000_000_000 + baseOffset;
@@ -52,7 +52,7 @@ export class TableReplica implements Replica {
     return baseOffset;
   }
 
-  /** A batch as it is, at the end of the log. */
+  /** Appends and commits a prebuilt batch. */
   putBatch(batch: RecordBatch): void {
     this.batches.push(batch);
     this.commit();
@@ -63,7 +63,9 @@ export class TableReplica implements Replica {
     for (const advanced of [...this.onAdvance]) advanced();
   }
 
-  /** As compaction does it: only the newest record of each key stays, tombstones too if they are wanted. */
+  /**
+   * Simulates compaction: retains only the latest record of each key, and tombstones only if `keepsTombstones` is true.
+   */
   compact({ keepsTombstones }: { readonly keepsTombstones: boolean }): void {
     const newest = new Map<string, number>();
     for (const { key, offset } of this.records()) if (key !== null) newest.set(String(key), offset);
@@ -81,8 +83,8 @@ export class TableReplica implements Replica {
     this.batches = this.batches.filter((batch) => batch.endOffset > offset);
   }
 
-  /** What a power loss leaves of a log that was not synced: nothing from this batch boundary on. */
-  cut(endOffset: number): void {
+  /** Simulates a power loss of an unsynced log by dropping everything from this batch boundary on. */
+  truncate(endOffset: number): void {
     this.batches = this.batches.filter((batch) => batch.endOffset <= endOffset);
     this.highWatermark = Math.max(this.startOffset, this.endOffset);
   }
@@ -91,7 +93,7 @@ export class TableReplica implements Replica {
     return this.batches.flatMap((batch) => recordsOf(batch)).filter(({ offset }) => offset >= this.startOffset);
   }
 
-  /** Key → offset of the newest committed record, without deleted keys: what an index must say. */
+  /** The expected index contents: the offset of each key's latest committed record, excluding deleted keys. */
   table(): Map<string, number> {
     const table = new Map<string, number>();
     for (const { key, value, offset } of this.records()) {
@@ -106,7 +108,7 @@ export class TableReplica implements Replica {
   async read(from: number, maxBytes: number): Promise<RecordBatch[]> {
     this.reads += 1;
     await this.beforeRead?.();
-    if (this.damage !== null) throw this.damage;
+    if (this.readError !== null) throw this.readError;
     if (from < this.startOffset || from > this.highWatermark) {
       throw new SentinelError("offset_out_of_range", `${from} is outside ${this.startOffset} to ${this.highWatermark}`);
     }
@@ -121,7 +123,7 @@ export class TableReplica implements Replica {
     return found;
   }
 
-  waitForRoom(): null {
+  waitForCapacity(): null {
     return null;
   }
   append(): never {
@@ -150,7 +152,7 @@ export class TableReplica implements Replica {
   }
   configure(): void {}
 
-  handOverTo(): boolean {
+  transferLeadershipTo(): boolean {
     return false;
   }
   close(): Promise<void> {
@@ -164,35 +166,37 @@ export function recordsOf(batch: RecordBatch): StoredRecord[] {
   return records;
 }
 
-/** The batch with fewer records: they keep their offsets, and the batch keeps its range. */
+/**
+ * Returns the batch with only the `kept` records. The records keep their offsets, and the batch keeps its offset range.
+ */
 function withRecords(batch: RecordBatch, kept: readonly StoredRecord[]): RecordBatch {
   const { baseOffset, lastOffsetDelta } = batch;
-  // Offsets are deltas inside the batch: build it with fillers for what is gone, and leave those out by hand.
+  // Offsets are deltas within the batch, so encode each record separately and then patch its delta.
   const parts = kept.map((one) => {
     const single = buildRecordBatch([one], { baseOffset: one.offset, nowMs: one.timestamp });
     return { payload: single.payload, delta: one.offset - baseOffset };
   });
   const bodies = parts.map(({ payload, delta }) => withDelta(payload, delta));
   const size = bodies.reduce((sum, body) => sum + body.length, 0);
-  const made = new Uint8Array(61 + size);
-  made.set(batch.bytes.subarray(0, 61));
+  const rewritten = new Uint8Array(61 + size);
+  rewritten.set(batch.bytes.subarray(0, 61));
   let at = 61;
   for (const body of bodies) {
-    made.set(body, at);
+    rewritten.set(body, at);
     at += body.length;
   }
-  const view = new DataView(made.buffer);
-  view.setInt32(8, made.length - 12);
+  const view = new DataView(rewritten.buffer);
+  view.setInt32(8, rewritten.length - 12);
   view.setInt32(23, lastOffsetDelta);
   view.setInt32(57, kept.length);
-  // Any other number than before: what is in front of an index is a batch that was rewritten.
+  // Any different checksum will do: the index only needs to see that the batch was rewritten.
   view.setUint32(17, batch.crc ^ kept.length ^ 0x5a5a);
-  return new RecordBatch(made);
+  return new RecordBatch(rewritten);
 }
 
-/** A record of one (small) batch of its own, moved to another offset delta below 64. */
+/** Changes the offset delta in the payload of a small single-record batch. The delta must be below 64. */
 function withDelta(payload: Uint8Array, delta: number): Uint8Array {
-  if (delta >= 64) throw new Error(`Offset delta ${delta} takes more than a byte`);
+  if (delta >= 64) throw new Error(`Offset delta ${delta} needs more than one byte`);
   // length varint (1 or 2 bytes), attributes, timestamp delta 0, offset delta 0.
   const lengthBytes = payload[0]! < 128 ? 1 : 2;
   const moved = payload.slice();

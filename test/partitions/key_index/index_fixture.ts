@@ -1,4 +1,4 @@
-/** An index over a partition in memory and a store in memory. */
+/** A key index over an in-memory replica and an in-memory store. */
 import { nodeCompression } from "../../../adapters/node/compression.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
 import { emptyCounters } from "../../../src/partitions/counters.ts";
@@ -10,7 +10,7 @@ import type { Clock } from "../../../src/platform/clock.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../../storage/lsm/memory_store.ts";
 import { PartitionKeys } from "../../../src/storage/lsm_log/partition_keys.ts";
-import { bytes, type TableReplica } from "./fake_replica.ts";
+import { bytes, type FakeReplica } from "./fake_replica.ts";
 
 export const KEYS = new PartitionKeys(Uint8Array.from({ length: 16 }, (_, at) => at), 0);
 
@@ -22,11 +22,11 @@ export interface IndexUnderTest {
   readonly failures: SentinelError[];
   readonly clock: Clock;
   find(key: string | Uint8Array, waitMs?: number): Promise<FoundRecord>;
-  /** The offset of a key's newest record, or null. */
+  /** Returns the offset of the key's latest record, or null. */
   offsetOf(key: string): Promise<number | null>;
 }
 
-export function indexOver(replica: TableReplica, store: KeyValueStore, clock: Clock): IndexUnderTest {
+export function indexOver(replica: FakeReplica, store: KeyValueStore, clock: Clock): IndexUnderTest {
   const counters = emptyCounters();
   const failures: SentinelError[] = [];
   const index = new PartitionIndex({
@@ -34,14 +34,14 @@ export function indexOver(replica: TableReplica, store: KeyValueStore, clock: Cl
     openStore: () => Promise.resolve(new KeyIndexStore(store, KEYS)),
     clock,
     compression: nodeCompression,
-    turns: new Semaphore(4),
+    updateSlots: new Semaphore(4),
     counters,
     onFailure: (error) => failures.push(error),
   });
   const reads = new Semaphore(8);
   const find = (key: string | Uint8Array, waitMs = 10_000) => {
-    const wanted = typeof key === "string" ? bytes(key) : key;
-    return new KeyLookupTask({ index, key: wanted, waitMs, clock, compression: nodeCompression, reads }).run();
+    const keyBytes = typeof key === "string" ? bytes(key) : key;
+    return new KeyLookupTask({ index, key: keyBytes, waitMs, clock, compression: nodeCompression, reads }).run();
   };
   return {
     index,

@@ -1,4 +1,6 @@
-/** Lookups by key as the broker runs them: which topics and partitions, over restarts, crashes and changes of the policy. */
+/**
+ * Verifies that the broker's key lookups select the right partition and survive restarts, crashes and policy changes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -38,7 +40,7 @@ async function valueOf(broker: Broker, topic: string, key: string): Promise<stri
 
 const isCode = (code: string) => (thrown: unknown) => thrown instanceof SentinelError && thrown.code === code;
 
-test("only the client's own compacted topics have lookups", async () => {
+test("lookUp() accepts only compacted, non-internal topics", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("events");
@@ -52,7 +54,7 @@ test("only the client's own compacted topics have lookups", async () => {
   assert.equal(await opened.disk.status("/data/tree") === null, false);
 });
 
-test("a broker in which nobody looks for a key has no tree and no index", async () => {
+test("KeyIndexes creates no index or LSM store until the first lookup", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   await opened.broker.createTopic("tables", { config: COMPACTED });
   await put(opened.broker, "tables", "a", "1");
@@ -60,7 +62,7 @@ test("a broker in which nobody looks for a key has no tree and no index", async 
   assert.equal(await opened.disk.status("/data/tree"), null);
 });
 
-test("the partition is the one that the key is produced to, or the one that is named", async () => {
+test("lookUp() uses the key's partition unless one is specified", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("tables", { partitions: 4, config: COMPACTED });
@@ -70,13 +72,16 @@ test("the partition is the one that the key is produced to, or the one that is n
     assert.equal(found.partition, murmur2Partition(bytes(key), 4));
     assert.equal(new TextDecoder().decode(found.record!.value!), key.toUpperCase());
   }
-  const elsewhere = (murmur2Partition(bytes("a"), 4) + 1) % 4;
-  await put(broker, "tables", "a", "elsewhere", elsewhere);
+  const otherPartition = (murmur2Partition(bytes("a"), 4) + 1) % 4;
+  await put(broker, "tables", "a", "elsewhere", otherPartition);
   assert.equal(await valueOf(broker, "tables", "a"), "A");
-  assert.equal(new TextDecoder().decode((await lookUp(broker, "tables", "a", elsewhere)).record!.value!), "elsewhere");
+  assert.equal(
+    new TextDecoder().decode((await lookUp(broker, "tables", "a", otherPartition)).record!.value!),
+    "elsewhere",
+  );
 });
 
-test("a broker that spreads keys by turns must be told the partition", async () => {
+test("lookUp() requires a partition with the round-robin partitioner", async () => {
   await using opened = await openBroker({ partitioner: "round-robin" });
   const { broker } = opened;
   await broker.createTopic("one", { config: COMPACTED });
@@ -88,7 +93,7 @@ test("a broker that spreads keys by turns must be told the partition", async () 
   assert.notEqual((await lookUp(broker, "two", "a", 1)).record, null);
 });
 
-test("an index goes on after a restart, and tells how far it is", async () => {
+test("KeyIndexes resumes an index after a restart and reports its progress", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({}, disk);
@@ -106,14 +111,14 @@ test("an index goes on after a restart, and tells how far it is", async () => {
   assert.equal(broker.counters.keyIndexRebuilds, 0);
 });
 
-test("a power loss that takes the log's end takes it from the index too, also when the log grows first", async () => {
+test("KeyIndexes rebuilds an index after a power loss truncates the log, even if the log grows before the next lookup", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker({ ...IN_DIRECTORIES, durability: "os" }, disk);
   await broker.createTopic("tables", { config: COMPACTED });
   await put(broker, "tables", "a", "1");
   await put(broker, "tables", "b", "1");
   assert.equal(await valueOf(broker, "tables", "b"), "1");
-  // The tree reaches the disk, the log does not.
+  // Sync the LSM store but not the log.
   for (const name of await disk.list("/data/tree")) {
     const file = await disk.open(`/data/tree/${name}`, "write");
     await file.sync();
@@ -129,7 +134,7 @@ test("a power loss that takes the log's end takes it from the index too, also wh
   await broker.close();
 });
 
-test("a topic that is made again under its name has nothing of the old index, which is removed", async () => {
+test("KeyIndexes removes a deleted topic's index, and a recreated topic starts with an empty one", async () => {
   const disk = new FaultyDisk();
   await using opened = await openBroker({}, disk);
   const { broker } = opened;
@@ -144,7 +149,7 @@ test("a topic that is made again under its name has nothing of the old index, wh
   assert.equal(await valueOf(broker, "tables", "a"), "2");
 });
 
-test("a lookup that is under way when its topic goes fails with that", async () => {
+test("lookUp() completes or fails cleanly if the topic is deleted concurrently", async () => {
   const disk = new FaultyDisk();
   await using opened = await openBroker({}, disk);
   const { broker } = opened;
@@ -159,7 +164,7 @@ test("a lookup that is under way when its topic goes fails with that", async () 
   await assert.rejects(lookUp(broker, "tables", "a"), isCode("unknown_topic"));
 });
 
-test("a topic that is no longer compacted loses its index, and gets a new one when it is again", async () => {
+test("KeyIndexes removes an index when compaction is disabled, and creates a new one when it is re-enabled", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("tables", { config: COMPACTED });
@@ -173,7 +178,7 @@ test("a topic that is no longer compacted loses its index, and gets a new one wh
   assert.equal(await valueOf(broker, "tables", "a"), "2");
 });
 
-test("lookups go on while compaction works, and after it", async () => {
+test("lookUp() is correct during and after compaction", async () => {
   const clock = new YieldingClock();
   await using opened = await openBroker({ compactionCheckMs: CHECK_MS }, new FaultyDisk(), clock);
   const { broker } = opened;
@@ -190,7 +195,7 @@ test("lookups go on while compaction works, and after it", async () => {
   assert.deepEqual(found, [null, "28", "29", "1"]);
 });
 
-test("records that were deleted before an offset are not found", async () => {
+test("lookUp() does not find records below the log start offset", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("tables", { config: { ...COMPACTED, "cleanup.policy": "compact,delete" } });
@@ -201,12 +206,12 @@ test("records that were deleted before an offset are not found", async () => {
   assert.deepEqual([await valueOf(broker, "tables", "a"), await valueOf(broker, "tables", "b")], [null, "1"]);
 });
 
-test("lookups under way are bounded, and the next one is told so", async () => {
+test("lookUp() fails with overloaded beyond keyLookupWaitsMax concurrent lookups", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("tables", { config: COMPACTED });
   await put(broker, "tables", "a", "1");
-  // All wait for the index that the first of them makes.
+  // All lookups wait for the index that the first one creates.
   const lookups = Array.from({ length: LIMITS.keyLookupWaitsMax }, () => lookUp(broker, "tables", "a"));
   await assert.rejects(lookUp(broker, "tables", "a"), isCode("overloaded"));
   const found = await Promise.all(lookups);
@@ -214,7 +219,7 @@ test("lookups under way are bounded, and the next one is told so", async () => {
   assert.equal(await valueOf(broker, "tables", "a"), "1");
 });
 
-test("a stop ends the lookups that wait, and nothing touches the tree behind it", async () => {
+test("lookUp() fails with shutting_down during and after shutdown", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker({}, disk);
   await broker.createTopic("tables", { config: COMPACTED });

@@ -1,7 +1,7 @@
 /**
- * An index under random life: puts, tombstones, compaction, trims, crashes that take the end of the store, of the log, or
- * both. A lookup's answer must be what the log said at some moment between its start and its end; an index at rest must
- * say exactly what the log says.
+ * Verifies that a key index matches its log under random puts, tombstones, compaction, trims, and crashes that lose the
+ * tail of the store, the log or both. A lookup must return a result that was correct at some time between its start and
+ * its end, and an idle index must match the log exactly.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -13,19 +13,19 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";
 import { bySize } from "../../test_size.ts";
 import { indexOver, type IndexUnderTest, memoryStore } from "./index_fixture.ts";
-import { record, TableReplica } from "./fake_replica.ts";
+import { FakeReplica, record } from "./fake_replica.ts";
 
-const CLOSED = new SentinelError("shutting_down", "The run is over");
+const CLOSED = new SentinelError("shutting_down", "The test run has finished");
 const KEYS = Array.from({ length: 12 }, (_, at) => `key-${at}`);
 const ROUNDS = 250;
 const SEEDS = bySize(4, 60, 600);
 
-/** A store that can be as it was after any of its writes: what a crash leaves of one that does not sync. */
-class ForgetfulStore {
+/** A store that can revert to its state after any write, like an unsynced store in a crash. */
+class LossyStore {
   readonly #writes: { readonly key: Uint8Array; readonly value: Uint8Array | null }[][] = [];
   store: KeyValueStore = this.#recording();
 
-  /** As it was after a random one of its newest writes. */
+  /** Drops a random number of the latest writes. */
   crash(random: SeededRandom): void {
     const kept = Math.max(0, this.#writes.length - random.below(4));
     this.#writes.length = kept;
@@ -56,7 +56,7 @@ class ForgetfulStore {
     inner.deleteRange = (range) => {
       const scan = inner.scan(range);
       let count = 0;
-      // One key a step, so that a crash may come between any two of them.
+      // Record one write per key, so that a crash can occur between any two.
       for (let pair = scan.next(); pair !== null && !(pair instanceof Promise); pair = scan.next(), count += 1) {
         writes.push([{ key: pair.key, value: null }]);
         inner.delete(pair.key);
@@ -70,28 +70,28 @@ class ForgetfulStore {
 
 class Run {
   readonly #random: SeededRandom;
-  readonly #replica = new TableReplica();
-  readonly #forgetful = new ForgetfulStore();
-  #made: IndexUnderTest;
+  readonly #replica = new FakeReplica();
+  readonly #lossyStore = new LossyStore();
+  #fixture: IndexUnderTest;
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
-    this.#made = this.#start();
+    this.#fixture = this.#start();
   }
 
   async run(): Promise<void> {
     for (let round = 0; round < ROUNDS; round += 1) {
       await this.#act();
-      if (this.#random.below(4) === 0) await this.#lookUpMeanwhile();
+      if (this.#random.below(4) === 0) await this.#lookUpConcurrently();
     }
     await this.#checkAll();
-    await this.#made.index.close(CLOSED);
+    await this.#fixture.index.close(CLOSED);
   }
 
   #start(): IndexUnderTest {
-    const made = indexOver(this.#replica, this.#forgetful.store, new YieldingClock());
-    made.index.start();
-    return made;
+    const fixture = indexOver(this.#replica, this.#lossyStore.store, new YieldingClock());
+    fixture.index.start();
+    return fixture;
   }
 
   async #act(): Promise<void> {
@@ -127,24 +127,24 @@ class Run {
   }
 
   async #restart(): Promise<void> {
-    await this.#made.index.close(CLOSED);
-    this.#made = this.#start();
+    await this.#fixture.index.close(CLOSED);
+    this.#fixture = this.#start();
   }
 
-  /** The store loses its newest writes, the log its newest batches, in any proportion. Then, maybe, the log grows first. */
+  /** The store and the log independently lose their latest writes. The log may then grow before the index restarts. */
   async #crash(): Promise<void> {
-    await this.#made.index.close(CLOSED);
-    this.#forgetful.crash(this.#random);
+    await this.#fixture.index.close(CLOSED);
+    this.#lossyStore.crash(this.#random);
     if (this.#random.below(2) === 0) {
       const ends = this.#replica.batches.map(({ endOffset }) => endOffset).slice(-3);
-      if (ends.length > 0) this.#replica.cut(this.#random.pick(ends));
+      if (ends.length > 0) this.#replica.truncate(this.#random.pick(ends));
     }
     if (this.#random.below(3) === 0) this.#put();
-    this.#made = this.#start();
+    this.#fixture = this.#start();
   }
 
-  /** While a lookup is under way, the log goes on. */
-  async #lookUpMeanwhile(): Promise<void> {
+  /** Runs a lookup while the log changes concurrently. */
+  async #lookUpConcurrently(): Promise<void> {
     const key = this.#random.pick(KEYS);
     const allowed = [this.#replica.table().get(key) ?? null];
     this.#replica.beforeRead = () => {
@@ -156,18 +156,21 @@ class Run {
       allowed.push(this.#replica.table().get(key) ?? null);
     };
     const startedAt = this.#replica.highWatermark;
-    const { record: found, highWatermark } = await this.#made.find(key);
+    const { record: found, highWatermark } = await this.#fixture.find(key);
     this.#replica.beforeRead = null;
-    assert.ok(allowed.includes(found?.offset ?? null), `${key}: ${found?.offset} is none of ${allowed.join(" ")}`);
+    assert.ok(
+      allowed.includes(found?.offset ?? null),
+      `${key}: got offset ${found?.offset}, expected one of ${allowed.join(" ")}`,
+    );
     assert.ok(highWatermark >= startedAt);
   }
 
   async #checkAll(): Promise<void> {
     const table = this.#replica.table();
-    for (const key of KEYS) assert.equal(await this.#made.offsetOf(key), table.get(key) ?? null, key);
+    for (const key of KEYS) assert.equal(await this.#fixture.offsetOf(key), table.get(key) ?? null, key);
   }
 }
 
 for (let seed = 1; seed <= SEEDS; seed += 1) {
-  test(`a random life, seed ${seed}`, () => new Run(seed).run());
+  test(`PartitionIndex matches the log under random operations, seed ${seed}`, () => new Run(seed).run());
 }

@@ -1,4 +1,6 @@
-/** An index of keys follows its log, never says more than it, and never less than was committed when it was asked. */
+/**
+ * Verifies that a key index is never ahead of its log, and that a lookup sees every record committed before it started.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeCompression } from "../../../adapters/node/compression.ts";
@@ -15,9 +17,9 @@ import { ManualClock } from "../../manual_clock.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";
 import { indexOver, type IndexUnderTest, KEYS, memoryStore } from "./index_fixture.ts";
-import { bytes, record, TableReplica } from "./fake_replica.ts";
+import { bytes, FakeReplica, record } from "./fake_replica.ts";
 
-const CLOSED = new SentinelError("shutting_down", "The test is over");
+const CLOSED = new SentinelError("shutting_down", "The test has finished");
 
 const isCode = (code: string) => (thrown: unknown) => {
   assert.ok(thrown instanceof SentinelError, String(thrown));
@@ -25,25 +27,25 @@ const isCode = (code: string) => (thrown: unknown) => {
   return true;
 };
 
-function started(replica: TableReplica, store = memoryStore(), clock = new YieldingClock()): IndexUnderTest {
-  const made = indexOver(replica, store, clock);
-  made.index.start();
-  return made;
+function started(replica: FakeReplica, store = memoryStore(), clock = new YieldingClock()): IndexUnderTest {
+  const fixture = indexOver(replica, store, clock);
+  fixture.index.start();
+  return fixture;
 }
 
-/** All that macrotasks and microtasks under way come to. */
+/** Lets pending macrotasks and microtasks run. */
 async function settled(): Promise<void> {
-  for (let turn = 0; turn < 5; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+  for (let tick = 0; tick < 5; tick += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
-test("the newest record of a key is found, a deleted key is not, and one without a key counts for nothing", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex finds the latest record of a key, and ignores deleted keys and keyless records", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1"), record("b", "1"), record(null, "x")]);
   replica.put([record("a", "2"), record("c", "1")]);
   const { find, offsetOf, index } = started(replica);
   assert.deepEqual([await offsetOf("a"), await offsetOf("b"), await offsetOf("c")], [3, 1, 4]);
   assert.equal((await find("a")).record!.value!.length, 1);
-  assert.deepEqual(await find("nobody"), { record: null, highWatermark: 5 });
+  assert.deepEqual(await find("missing"), { record: null, highWatermark: 5 });
   replica.put([record("b", null)]);
   assert.deepEqual(await find("b"), { record: null, highWatermark: 6 });
   replica.put([record("b", "again")]);
@@ -52,8 +54,8 @@ test("the newest record of a key is found, a deleted key is not, and one without
   await index.close(CLOSED);
 });
 
-test("a lookup waits for what was committed when it began, and sees nothing that is not", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex lookups see all committed records and no uncommitted ones", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   const { offsetOf, index } = started(replica);
   assert.equal(await offsetOf("a"), 0);
@@ -64,16 +66,16 @@ test("a lookup waits for what was committed when it began, and sees nothing that
   await index.close(CLOSED);
 });
 
-test("a lookup that waits too long fails with how far the index has come", async () => {
+test("PartitionIndex lookups time out with key_index_behind and report the index's progress", async () => {
   const clock = new ManualClock();
-  const replica = new TableReplica();
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   let resume = (): void => {};
   replica.beforeRead = () => new Promise<void>((resolve) => resume = resolve);
   const { find, index } = indexOver(replica, memoryStore(), clock);
   index.start();
   const late = find("a", 50);
-  const patient = find("a", 5_000);
+  const longWait = find("a", 5_000);
   await settled();
   clock.advance(50);
   await assert.rejects(late, (thrown) => {
@@ -84,14 +86,14 @@ test("a lookup that waits too long fails with how far the index has come", async
   await assert.rejects(find("a", 0), isCode("key_index_behind"));
   replica.beforeRead = null;
   resume();
-  assert.equal((await patient).record!.offset, 0);
+  assert.equal((await longWait).record!.offset, 0);
   assert.equal((await find("a", 0)).record!.offset, 0);
   assert.equal(clock.pending, 0);
   await index.close(CLOSED);
 });
 
-test("an index goes on where it stopped, and reads nothing twice", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex resumes from its applied offset without rereading the log", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   for (let at = 0; at < 20; at += 1) replica.put([record(`k${at}`, "1")]);
   const first = started(replica, store);
@@ -101,36 +103,36 @@ test("an index goes on where it stopped, and reads nothing twice", async () => {
   replica.reads = 0;
   const second = started(replica, store);
   assert.deepEqual([await second.offsetOf("k7"), await second.offsetOf("k3")], [20, 3]);
-  // One look at the last batch, one step, two records.
+  // One read verifies the last batch, one catches up, and two read the records.
   assert.equal(replica.reads, 4);
   assert.equal(second.counters.keyIndexRebuilds, 0);
   await second.index.close(CLOSED);
 });
 
-test("a log that lost its end has an index of its own again", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex rebuilds after the log loses its tail", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   replica.put([record("a", "1")]);
   replica.put([record("a", "2"), record("b", "1")]);
   const first = started(replica, store);
   assert.equal(await first.offsetOf("a"), 1);
   await first.index.close(CLOSED);
-  replica.cut(1);
+  replica.truncate(1);
   const second = started(replica, store);
   assert.deepEqual([await second.offsetOf("a"), await second.offsetOf("b")], [0, null]);
   assert.equal(second.counters.keyIndexRebuilds, 1);
   await second.index.close(CLOSED);
 });
 
-test("a log that lost its end and grew again is told from the one before by its last batch", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex detects by its last batch that the log lost its tail and grew again", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   replica.put([record("a", "1")]);
   replica.put([record("b", "1")]);
   const first = started(replica, store);
   assert.equal(await first.offsetOf("b"), 1);
   await first.index.close(CLOSED);
-  replica.cut(1);
+  replica.truncate(1);
   replica.put([record("c", "1")]);
   replica.put([record("d", "1")]);
   const second = started(replica, store);
@@ -139,26 +141,26 @@ test("a log that lost its end and grew again is told from the one before by its 
   await second.index.close(CLOSED);
 });
 
-test("an index that does not lead to the key's record is built anew", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex rebuilds if an entry points to another key's record", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   replica.put([record("a", "1"), record("b", "2")]);
   const { index, offsetOf, counters } = started(replica, store);
   assert.equal(await offsetOf("a"), 0);
-  // As a defect of the store would have it: a leads to b's record.
+  // Simulate a bug in the store: key a points to the record of key b.
   store.put(KEYS.keyIndexEntry(indexedKey(bytes("a"))), Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1));
   assert.equal(await offsetOf("a"), 0);
   assert.equal(counters.keyIndexRebuilds, 1);
   await index.close(CLOSED);
 });
 
-test("a record that compaction took while it was looked up: the newer one, or none", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex lookups return the newer record, or none, if compaction removes the record concurrently", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   replica.put([record("z", "1")]);
   const { index, find } = started(replica);
   await find("z");
-  // Between the index's answer and the read of the record a newer one comes, and compaction.
+  // A newer record is appended and compaction runs between the index lookup and the log read.
   replica.beforeRead = () => {
     replica.beforeRead = null;
     replica.put([record("a", "2")]);
@@ -175,8 +177,8 @@ test("a record that compaction took while it was looked up: the newer one, or no
   await index.close(CLOSED);
 });
 
-test("a tombstone that was compacted away before the index came to it deletes its key all the same", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex treats a key as deleted if its tombstone was compacted before it was indexed", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   replica.put([record("a", "1")]);
   replica.put([record("z", "1")]);
@@ -192,8 +194,8 @@ test("a tombstone that was compacted away before the index came to it deletes it
   await second.index.close(CLOSED);
 });
 
-test("a key whose record was trimmed is not there", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex does not find a key whose record was trimmed", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   replica.put([record("b", "1")]);
   const { index, offsetOf } = started(replica);
@@ -205,8 +207,8 @@ test("a key whose record was trimmed is not there", async () => {
   await index.close(CLOSED);
 });
 
-test("an index that was behind a trim goes on at the log start, also when nothing is left", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex resumes at the log start offset after a trim, even if the log is empty", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   replica.put([record("a", "1")]);
   const first = started(replica, store);
@@ -223,13 +225,13 @@ test("an index that was behind a trim goes on at the log start, also when nothin
   await second.index.close(CLOSED);
 });
 
-test("damage is told to who asks, is tried again later and never in a circle", async () => {
+test("PartitionIndex reports a read error to lookups and retries only after a delay", async () => {
   const clock = new YieldingClock();
-  const replica = new TableReplica();
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
-  replica.damage = new SentinelError("storage_error", "bad checksum at 61");
+  replica.readError = new SentinelError("storage_error", "bad checksum at 61");
   const { find, index, failures, counters } = started(replica, memoryStore(), clock);
-  await assert.rejects(find("a"), /index of keys of tables-0 cannot go on: bad checksum at 61/);
+  await assert.rejects(find("a"), /Failed to update the key index of tables-0: bad checksum at 61/);
   const { reads } = replica;
   await settled();
   await assert.rejects(find("a"), isCode("storage_error"));
@@ -237,15 +239,15 @@ test("damage is told to who asks, is tried again later and never in a circle", a
   clock.advance(LIMITS.keyIndexRetryMs);
   await settled();
   assert.deepEqual([replica.reads, failures.length, counters.keyIndexFailures], [reads + 1, 1, 2]);
-  replica.damage = null;
+  replica.readError = null;
   clock.advance(LIMITS.keyIndexRetryMs);
   await settled();
   assert.equal((await find("a")).record!.offset, 0);
   await index.close(CLOSED);
 });
 
-test("a batch that cannot be opened stops the index with its offset", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex fails with the offset of a batch that cannot be decompressed", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   const plain = buildRecordBatch([record("b", "1")], { baseOffset: 1, nowMs: 0 });
   const packed = await compressBatch(plain, "gzip", nodeCompression);
@@ -260,8 +262,8 @@ test("a batch that cannot be opened stops the index with its offset", async () =
   await index.close(CLOSED);
 });
 
-test("compressed batches are opened, control batches are passed over", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex decompresses batches and skips control batches", async () => {
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   const plain = buildRecordBatch([record("a", "2"), record("b", "1")], { baseOffset: 1, nowMs: 0 });
   replica.putBatch(await compressBatch(plain, "zstd", nodeCompression));
@@ -273,8 +275,8 @@ test("compressed batches are opened, control batches are passed over", async () 
   await index.close(CLOSED);
 });
 
-test("a key may be empty, and as long as a record may be", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex supports empty and very long keys", async () => {
+  const replica = new FakeReplica();
   const max = LIMITS.keyIndexKeyBytesMax;
   const keys = [0, 1, max - 1, max, max + 1, 200_000].map((length) => new Uint8Array(length).fill(120));
   const almost = keys.at(-1)!.slice();
@@ -287,8 +289,8 @@ test("a key may be empty, and as long as a record may be", async () => {
   await index.close(CLOSED);
 });
 
-test("a step writes a bounded number of keys, and the index stops in the middle of a batch and goes on there", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex limits the keys per write and can resume in the middle of a batch", async () => {
+  const replica = new FakeReplica();
   const count = LIMITS.keyIndexWriteKeysMax + 1;
   replica.put(Array.from({ length: count }, (_, at) => record(`k${at}`, "1")));
   const store = memoryStore();
@@ -302,7 +304,7 @@ test("a step writes a bounded number of keys, and the index stops in the middle 
   assert.equal(await first.offsetOf(`k${count - 1}`), count - 1);
   assert.deepEqual(operations, [1, LIMITS.keyIndexWriteKeysMax + 1, 2]);
   await first.index.close(CLOSED);
-  // As after a crash behind the first of the two writes.
+  // Simulate a crash after the first of the two writes.
   const state = decodeKeyIndexState((await store.get(KEYS.keyIndexState))!)!;
   store.put(KEYS.keyIndexState, encodeKeyIndexState({ ...state, appliedOffset: count - 1 }));
   store.delete(KEYS.keyIndexEntry(indexedKey(bytes(`k${count - 1}`))));
@@ -312,8 +314,8 @@ test("a step writes a bounded number of keys, and the index stops in the middle 
   await second.index.close(CLOSED);
 });
 
-test("entries of trimmed records are removed when as many keys were written as there are", async () => {
-  const replica = new TableReplica();
+test("PartitionIndex garbage collects the entries of trimmed records after enough writes", async () => {
+  const replica = new FakeReplica();
   const store = memoryStore();
   const { index, offsetOf } = started(replica, store);
   const many = LIMITS.keyIndexGcKeysMin;
@@ -343,15 +345,15 @@ test("entries of trimmed records are removed when as many keys were written as t
   await index.close(CLOSED);
 });
 
-test("a large log is read in steps between which others get their turn, and a stop waits for none of them", async () => {
+test("PartitionIndex yields between slices of a large log, and close() does not wait for the remaining ones", async () => {
   const clock = new ManualClock();
-  const replica = new TableReplica();
+  const replica = new FakeReplica();
   const value = "x".repeat(1_000);
   for (let at = 0; at < 2_000; at += 1) replica.put([record(`k${at}`, value)]);
   const { find, index } = indexOver(replica, memoryStore(), clock);
   index.start();
   await settled();
-  // Time stands still, and the first step has read its slice.
+  // The clock has not advanced, so only the first slice has been read.
   const { appliedOffset } = index;
   assert.ok(appliedOffset > 0 && appliedOffset < 700, String(appliedOffset));
   clock.advance(1);
@@ -363,9 +365,9 @@ test("a large log is read in steps between which others get their turn, and a st
   assert.equal(clock.pending, 0);
 });
 
-test("nothing is left of a closed index, and its lookups fail with the reason", async () => {
+test("PartitionIndex.close() releases listeners and timers, and fails lookups with its reason", async () => {
   const clock = new ManualClock();
-  const replica = new TableReplica();
+  const replica = new FakeReplica();
   replica.put([record("a", "1")]);
   replica.beforeRead = () => new Promise<void>((resolve) => setImmediate(resolve));
   const { find, index } = indexOver(replica, memoryStore(), clock);
@@ -377,7 +379,7 @@ test("nothing is left of a closed index, and its lookups fail with the reason", 
   assert.deepEqual([replica.onAdvance.size, clock.pending], [0, 0]);
 });
 
-test("the index's state is read as it was written, and other bytes are refused", () => {
+test("decodeKeyIndexState() round-trips valid states and rejects invalid bytes", () => {
   for (const lastBatch of [null, { baseOffset: 0, crc: 0 }, { baseOffset: 2 ** 40, crc: 0xffff_ffff }]) {
     const state = { appliedOffset: 2 ** 53 - 1, lastBatch };
     assert.deepEqual(decodeKeyIndexState(encodeKeyIndexState(state)), state);

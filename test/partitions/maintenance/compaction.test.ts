@@ -1,4 +1,7 @@
-/** Compacted topics as the broker runs them: keys are asked for, compaction comes by itself, a stop waits for it. */
+/**
+ * Verifies that the broker requires keys on compacted topics, compacts them automatically, and shuts down safely during
+ * a pass.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeCompression } from "../../../adapters/node/compression.ts";
@@ -32,7 +35,7 @@ async function put(broker: Broker, topic: string, key: string | null, value: str
   if (!outcome!.ok) throw outcome!.error;
 }
 
-/** Lets time pass until compaction has gone round once more. */
+/** Advances the clock to the next compaction check, and waits until `passes` passes have completed in total. */
 async function afterCompaction(clock: YieldingClock, broker: Broker, passes: number): Promise<void> {
   clock.advance(CHECK_MS);
   while (broker.counters.compactionPasses < passes) await new Promise((resolve) => setImmediate(resolve));
@@ -41,19 +44,19 @@ async function afterCompaction(clock: YieldingClock, broker: Broker, passes: num
 const compactedBroker = (disk = new FaultyDisk(), clock = new YieldingClock(), options: Partial<Settings> = {}) =>
   openBroker({ ...options, compactionCheckMs: CHECK_MS }, disk, clock);
 
-async function whole(broker: Broker, topic: string): Promise<string[]> {
+async function readAll(broker: Broker, topic: string): Promise<string[]> {
   const found: string[] = [];
   const { highWatermark } = await fetchOne(broker, topic);
   for (let next = 0; next < highWatermark;) {
     const fetched = await fetchOne(broker, topic, 0, next);
     found.push(...valuesOf(fetched));
-    assert.ok(fetched.batches.length > 0, `nothing at ${next}`);
+    assert.ok(fetched.batches.length > 0, `no batch at offset ${next}`);
     next = fetched.batches.at(-1)!.endOffset;
   }
   return found;
 }
 
-test("compaction comes by itself, keeps the newest values, and says what it did", async () => {
+test("compaction runs automatically, retains the latest values and updates its counters", async () => {
   const clock = new YieldingClock();
   await using opened = await compactedBroker(new FaultyDisk(), clock);
   const { broker } = opened;
@@ -65,17 +68,17 @@ test("compaction comes by itself, keeps the newest values, and says what it did"
   }
   const before = broker.ownPartitions("tables")[0]!.bytes;
   await afterCompaction(clock, broker, 1);
-  const found = await whole(broker, "tables");
+  const found = await readAll(broker, "tables");
   assert.deepEqual(found.slice(-3), ["27", "28", "29"]);
   assert.ok(found.length < 8, found.join(" "));
   assert.ok(broker.ownPartitions("tables")[0]!.bytes < before);
-  assert.equal((await whole(broker, "events")).length, 30);
+  assert.equal((await readAll(broker, "events")).length, 30);
   const { compactionReadBytes, compactionWrittenBytes, compactionRemovedRecords, compactionFailures } = broker.counters;
   assert.ok(compactionReadBytes > compactionWrittenBytes && compactionWrittenBytes > 0);
   assert.deepEqual([compactionRemovedRecords, compactionFailures], [30 - found.length, 0]);
 });
 
-test("a policy that is changed takes effect: compact, then delete", async () => {
+test("compaction follows changes of cleanup.policy to compact and back to delete", async () => {
   const clock = new YieldingClock();
   await using opened = await compactedBroker(new FaultyDisk(), clock);
   const { broker } = opened;
@@ -83,46 +86,46 @@ test("a policy that is changed takes effect: compact, then delete", async () => 
   for (let round = 0; round < 10; round++) await put(broker, "tables", round === 0 ? null : "k", String(round));
   await broker.alterTopic("tables", { config: SETTINGS });
   await afterCompaction(clock, broker, 1);
-  // What had no key before is nobody's newest.
-  assert.equal((await whole(broker, "tables"))[0] === "0", false);
+  // Compaction drops a keyless record that was written before the policy changed.
+  assert.equal((await readAll(broker, "tables"))[0] === "0", false);
   await broker.alterTopic("tables", { config: { "cleanup.policy": null } });
   await put(broker, "tables", null, "keyless");
-  assert.equal((await whole(broker, "tables")).at(-1), "keyless");
+  assert.equal((await readAll(broker, "tables")).at(-1), "keyless");
 });
 
-test("a record without a key is refused on a compacted topic, in Kafka's words, also in a compressed batch", async () => {
+test("compacted topics reject keyless records with Kafka's message, including in compressed batches", async () => {
   await using opened = await compactedBroker();
   const { broker } = opened;
   await broker.createTopic("tables", { partitions: 2, config: SETTINGS });
-  const words = /^Compacted topic cannot accept message without key in topic partition tables-\d$/;
-  const refusal = async (work: Promise<unknown>): Promise<SentinelError> => {
+  const message = /^Compacted topic cannot accept message without key in topic partition tables-\d$/;
+  const assertRejected = async (work: Promise<unknown>): Promise<SentinelError> => {
     let error: unknown = null;
     await assert.rejects(work, (thrown) => {
       error = thrown;
       return true;
     });
     assert.ok(error instanceof SentinelError && error.code === "invalid_record", String(error));
-    assert.match(error.message, words);
+    assert.match(error.message, message);
     return error;
   };
   const records = [keyed("a", "1"), keyed(null, "2")].map((record) => ({ record }));
-  const error = await refusal(broker.produceRecords("tables", records, { acks: "leader" }));
+  const error = await assertRejected(broker.produceRecords("tables", records, { acks: "leader" }));
   assert.equal(error.errors[0]!.pointer, "/records/1/key");
   const batch = () => buildRecordBatch([keyed("a", "1"), keyed(null, "2")], { nowMs: opened.clock.nowMs() });
-  await refusal(broker.produceBatch("tables", 1, batch(), { acks: "leader" }));
+  await assertRejected(broker.produceBatch("tables", 1, batch(), { acks: "leader" }));
   for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
     const compressed = await compressBatch(batch(), codec, nodeCompression);
-    await refusal(broker.produceBatch("tables", 1, compressed, { acks: "leader" }));
+    await assertRejected(broker.produceBatch("tables", 1, compressed, { acks: "leader" }));
   }
   assert.equal((await fetchOne(broker, "tables", 1)).highWatermark, 0);
 });
 
-test("a damaged partition is told once and left alone, the others are compacted", async () => {
+test("compaction reports a corrupt partition once, skips it, and compacts the others", async () => {
   const clock = new YieldingClock();
   const disk = new FaultyDisk();
-  const told: SentinelError[] = [];
+  const errors: SentinelError[] = [];
   await using opened = await openBroker(
-    { ...IN_DIRECTORIES, compactionCheckMs: CHECK_MS, onError: (error) => void told.push(error) },
+    { ...IN_DIRECTORIES, compactionCheckMs: CHECK_MS, onError: (error) => void errors.push(error) },
     disk,
     clock,
   );
@@ -139,53 +142,53 @@ test("a damaged partition is told once and left alone, the others are compacted"
     await put(broker, "good", "k", "more".repeat(25));
     await afterCompaction(clock, broker, round);
   }
-  assert.equal(told.length, 1);
-  assert.match(told[0]!.message, /^bad-0 cannot be compacted: Corrupt file \/data\/bad-0\//);
+  assert.equal(errors.length, 1);
+  assert.match(errors[0]!.message, /^bad-0 cannot be compacted: Corrupt file \/data\/bad-0\//);
   assert.deepEqual([broker.counters.compactionFailures, broker.counters.compactionFailedPartitions], [1, 1]);
 });
 
-test("a stop in the middle of a pass ends it; the next start finds everything", async () => {
+test("compaction is interrupted by shutdown without losing records", async () => {
   const disk = new FaultyDisk();
   const clock = new YieldingClock();
   const opened = await compactedBroker(disk, clock, IN_DIRECTORIES);
   await opened.broker.createTopic("tables", { config: SETTINGS });
   for (let round = 0; round < 60; round++) await put(opened.broker, "tables", `k${round % 4}`, String(round));
-  const begun = new Promise<void>((resolve) => {
+  const started = new Promise<void>((resolve) => {
     disk.after = ({ operation, path }) => {
       if (operation === "rename" && path.includes(".log")) resolve();
     };
   });
   clock.advance(CHECK_MS);
-  await begun;
+  await started;
   disk.after = () => {};
   await opened.broker.close();
   assert.equal(disk.openFiles, 0);
-  await using again = await compactedBroker(disk, clock, IN_DIRECTORIES);
-  assert.deepEqual((await whole(again.broker, "tables")).slice(-4), ["56", "57", "58", "59"]);
-  await afterCompaction(clock, again.broker, 1);
-  assert.deepEqual((await whole(again.broker, "tables")).slice(-4), ["56", "57", "58", "59"]);
+  await using reopened = await compactedBroker(disk, clock, IN_DIRECTORIES);
+  assert.deepEqual((await readAll(reopened.broker, "tables")).slice(-4), ["56", "57", "58", "59"]);
+  await afterCompaction(clock, reopened.broker, 1);
+  assert.deepEqual((await readAll(reopened.broker, "tables")).slice(-4), ["56", "57", "58", "59"]);
 });
 
-test("a topic that is deleted while it is compacted is gone", async () => {
+test("compaction does not prevent a concurrent topic deletion from removing all files", async () => {
   const disk = new FaultyDisk();
   const clock = new YieldingClock();
   await using opened = await compactedBroker(disk, clock, IN_DIRECTORIES);
   const { broker } = opened;
   await broker.createTopic("tables", { config: SETTINGS });
   for (let round = 0; round < 60; round++) await put(broker, "tables", `k${round % 4}`, String(round));
-  const begun = new Promise<void>((resolve) => {
+  const started = new Promise<void>((resolve) => {
     disk.after = ({ path }) => {
       if (path.endsWith(".cleaned")) resolve();
     };
   });
   clock.advance(CHECK_MS);
-  await begun;
+  await started;
   await broker.deleteTopic("tables");
   assert.deepEqual((await disk.list("/data")).filter((name) => name.includes("tables")), []);
   assert.equal(broker.counters.compactionFailures, 0);
 });
 
-test("log verify finds nothing wrong after a pass nor in the middle of one, and names a gap that is nobody's", async () => {
+test("log verify finds no corruption during or after compaction, but reports an unexplained offset gap", async () => {
   const disk = new FaultyDisk();
   const clock = new YieldingClock();
   const opened = await compactedBroker(disk, clock, IN_DIRECTORIES);
@@ -197,7 +200,7 @@ test("log verify finds nothing wrong after a pass nor in the middle of one, and 
   await afterCompaction(clock, broker, 1);
   disk.after = () => {};
   await broker.close();
-  const damages = async (image: FaultyDisk): Promise<string[]> => {
+  const corruptions = async (image: FaultyDisk): Promise<string[]> => {
     const found: string[] = [];
     await verifyDataDirectory(image, "/data", {
       onFinding: ({ severity, path, detail }) => {
@@ -207,10 +210,10 @@ test("log verify finds nothing wrong after a pass nor in the middle of one, and 
     return found;
   };
   assert.ok(images.length > 50);
-  for (const image of [...images, disk]) assert.deepEqual(await damages(image), []);
+  for (const image of [...images, disk]) assert.deepEqual(await corruptions(image), []);
   const path = "/data/tables-0/00000000000000000000.log";
   const flipped = disk.bytesOf(path).slice();
   flipped[7]! ^= 1;
   disk.put(path, flipped);
-  assert.deepEqual((await damages(disk)).length, 1);
+  assert.deepEqual((await corruptions(disk)).length, 1);
 });

@@ -9,10 +9,10 @@ import { ManualClock } from "../../manual_clock.ts";
 
 const PARTITIONS = 100;
 
-test("all partitions that are due are compacted in the order of their dirt, and ranked once for it", async () => {
+test("Compactor ranks the due partitions once and compacts them dirtiest first", async () => {
   const clock = new ManualClock();
   const compacted: number[] = [];
-  let asked = 0;
+  let needCalls = 0;
   const replicas = Array.from({ length: PARTITIONS }, (_, partition) => {
     const dirtyRatio = ((partition * 37) % PARTITIONS + 1) / PARTITIONS;
     return {
@@ -20,7 +20,7 @@ test("all partitions that are due are compacted in the order of their dirt, and 
       partition,
       compaction: {
         need: async () => {
-          asked += 1;
+          needCalls += 1;
           return { isDue: !compacted.includes(dirtyRatio), dirtyRatio };
         },
         compact: async () => {
@@ -43,6 +43,6 @@ test("all partitions that are due are compacted in the order of their dirt, and 
   clock.advance(1_000);
   await compactor.ended;
   assert.deepEqual(compacted, Array.from({ length: PARTITIONS }, (_, at) => (PARTITIONS - at) / PARTITIONS));
-  assert.equal(asked, 2 * PARTITIONS);
+  assert.equal(needCalls, 2 * PARTITIONS);
   compactor.stop();
 });

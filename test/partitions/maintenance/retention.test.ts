@@ -6,7 +6,7 @@ import type { TopicRegistry } from "../../../src/partitions/topic_registry.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { openBroker, produce } from "../../broker/broker_fixture.ts";
 
-test("a changed retention counts at once, without a tick of the clock", async () => {
+test("Retention applies a config change immediately, without waiting for its timer", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { config: { "segment.bytes": "100" } });
@@ -15,10 +15,10 @@ test("a changed retention counts at once, without a tick of the clock", async ()
   assert.equal(start(), 0);
   await broker.alterTopic("orders", { config: { "retention.bytes": "250" } });
   while (start() === 0) await new Promise((resolve) => setImmediate(resolve));
-  assert.ok(start() < 10, `everything up to ${start()} is gone`);
+  assert.ok(start() < 10, `expected some records to remain, but the log starts at ${start()}`);
 });
 
-test("a read that the disk refuses is reported, and the next partition has its turn", async () => {
+test("Retention reports a disk error and continues with the next partition", async () => {
   const failing = { applyRetention: () => Promise.reject(new PlatformError("io", "read", "a table")) };
   const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as TopicRegistry;
   const clock = new ManualClock();

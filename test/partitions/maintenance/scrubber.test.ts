@@ -1,4 +1,4 @@
-/** The scrub as the broker runs it: its budget, its passes, its place after a restart, and whom it tells. */
+/** Verifies that the scrubber keeps to its rate limit and schedule, resumes after a restart, and reports corruption. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -22,18 +22,18 @@ const CHECK_MS = 60_000;
 const FILE = `/data/${SCRUB_CHECKPOINT_FILE}`;
 const RATE = 1_000;
 
-/** Lets everything that does not wait for time go as far as it gets. */
+/** Runs all tasks that are not waiting for the clock. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 30; turn++) await new Promise((resolve) => setImmediate(resolve));
+  for (let tick = 0; tick < 30; tick++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Moves time on in steps until `isDone`, and not for longer than `maxMs`. */
+/** Advances the clock in steps until `isDone` returns true. Fails after `maxMs`. */
 async function passTime(clock: ManualClock, stepMs: number, maxMs: number, isDone: () => boolean): Promise<void> {
   for (let ms = 0; ms < maxMs && !isDone(); ms += stepMs) {
     clock.advance(stepMs);
     await settle();
   }
-  assert.ok(isDone(), `not done within ${maxMs} ms`);
+  assert.ok(isDone(), `timed out after ${maxMs} ms`);
 }
 
 interface Reading {
@@ -41,7 +41,7 @@ interface Reading {
   readonly atMs: number;
 }
 
-/** Files of 1,000 bytes, read in slices of 100. */
+/** A scrubber over fake files of 1,000 bytes, which are read in slices of 100 bytes. */
 class Fixture {
   readonly files: Readonly<Record<string, readonly string[]>>;
   readonly disk: FaultyDisk;
@@ -49,8 +49,8 @@ class Fixture {
   readonly counters = emptyCounters();
   readonly read: Reading[] = [];
   readonly slices: number[] = [];
-  readonly told: SentinelError[] = [];
-  readonly damaged = new Map<string, CorruptRange[]>();
+  readonly errors: SentinelError[] = [];
+  readonly corruptions = new Map<string, CorruptRange[]>();
   readonly scrubber: Scrubber;
 
   constructor(
@@ -68,11 +68,11 @@ class Fixture {
       bytesPerSecond: RATE,
       periodMs: 7 * DAY_MS,
       checkMs: CHECK_MS,
-      onDamage: (error) => this.told.push(error),
+      onCorruptionFound: (error) => this.errors.push(error),
     });
   }
 
-  static async make(files: Fixture["files"], disk = new FaultyDisk(), clock = new ManualClock()): Promise<Fixture> {
+  static async create(files: Fixture["files"], disk = new FaultyDisk(), clock = new ManualClock()): Promise<Fixture> {
     await disk.makeDirectory("/data");
     const fixture = new Fixture(files, disk, clock);
     fixture.scrubber.start();
@@ -87,17 +87,17 @@ class Fixture {
     const units = this.files[name]!.map((file) => `/data/${name}/${file}`).map((path) => ({
       path,
       sizeBytes: 1_000,
-      scrub: async (pace: { acquire(bytes: number): Promise<void> }) => {
+      scrub: async (throttle: { acquire(bytes: number): Promise<void> }) => {
         for (let slice = 0; slice < 10; slice++) {
-          await pace.acquire(100);
+          await throttle.acquire(100);
           this.slices.push(this.clock.monotonicMs());
         }
         this.read.push({ path, atMs: this.clock.monotonicMs() });
-        return this.damaged.get(path) ?? [];
+        return this.corruptions.get(path) ?? [];
       },
     }));
-    const damage = units.flatMap(({ path }) => this.damaged.get(path) ?? []);
-    return { name, scrubbing: { coldBytes: 1_000 * units.length, corruption: damage, units: () => units } };
+    const ranges = units.flatMap(({ path }) => this.corruptions.get(path) ?? []);
+    return { name, scrubbing: { coldBytes: 1_000 * units.length, corruption: ranges, units: () => units } };
   }
 
   async stop(): Promise<void> {
@@ -113,8 +113,8 @@ const corruptionAt = (path: string, position = 7): CorruptRange => ({
   isRepaired: false,
 });
 
-test("a pass goes through everything by name, within its budget, and the next comes a week later", async () => {
-  const fixture = await Fixture.make({ "orders-1": ["b", "c"], "orders-0": ["a"], "tree": ["d"] });
+test("Scrubber reads all files in name order within its rate limit, and starts the next pass a week later", async () => {
+  const fixture = await Fixture.create({ "orders-1": ["b", "c"], "orders-0": ["a"], "tree": ["d"] });
   const { clock, counters, slices } = fixture;
   await passTime(clock, 50, 120_000, () => counters.scrubPasses === 1);
   assert.deepEqual(fixture.paths, ["/data/orders-0/a", "/data/orders-1/b", "/data/orders-1/c", "/data/tree/d"]);
@@ -123,13 +123,13 @@ test("a pass goes through everything by name, within its budget, and the next co
     const allowed = RATE * (at - CHECK_MS) / 1_000 + 100;
     assert.ok((before + 1) * 100 <= allowed, `${(before + 1) * 100} bytes after ${at - CHECK_MS} ms`);
   }
-  assert.ok(slices.at(-1)! - slices[0]! < 4_000 + 40 * 50, "and not much slower than it may");
-  assert.equal(clock.pending, 1, "between two passes it waits for nothing but the next look");
+  assert.ok(slices.at(-1)! - slices[0]! < 4_000 + 40 * 50, "the pass must not be much slower than the rate limit");
+  assert.equal(clock.pending, 1, "between passes, only the timer of the next check may be pending");
   const effects = fixture.disk.effects.length;
   clock.advance(6 * DAY_MS);
   await settle();
   assert.equal(fixture.read.length, 4);
-  assert.equal(fixture.disk.effects.length, effects, "an idle broker writes nothing");
+  assert.equal(fixture.disk.effects.length, effects, "an idle broker must not write");
   await passTime(clock, CHECK_MS, 2 * DAY_MS, () => fixture.slices.length > 40);
   assert.ok(clock.monotonicMs() < 7 * DAY_MS + 3 * CHECK_MS);
   await passTime(clock, 500, 60_000, () => counters.scrubPasses === 2);
@@ -137,36 +137,36 @@ test("a pass goes through everything by name, within its budget, and the next co
   assert.equal(clock.pending, 0);
 });
 
-test("a budget holds for pieces that are larger than a second's bytes", async () => {
-  const fixture = await Fixture.make({ "a-0": ["x"] });
+test("ScrubBudget enforces its rate for reads larger than one second's worth of bytes", async () => {
+  const fixture = await Fixture.create({ "a-0": ["x"] });
   const budget: number[] = [];
   const { clock } = fixture;
   await fixture.stop();
-  const pace = new ScrubBudget(clock, 1_000, (bytes) => budget.push(bytes));
+  const throttle = new ScrubBudget(clock, 1_000, (bytes) => budget.push(bytes));
   const run = (async () => {
-    for (let piece = 0; piece < 5; piece++) await pace.acquire(30_000);
+    for (let piece = 0; piece < 5; piece++) await throttle.acquire(30_000);
   })();
   for (let second = 0; second < 119; second++) {
     clock.advance(1_000);
     await settle();
-    assert.ok(budget.length * 30_000 <= (second + 1) * 1_000 + 30_000, `${budget.length} pieces after ${second + 1} s`);
+    assert.ok(budget.length * 30_000 <= (second + 1) * 1_000 + 30_000, `${budget.length} reads after ${second + 1} s`);
   }
   assert.equal(budget.length, 4);
-  pace.stop();
+  throttle.stop();
   await assert.rejects(run, (thrown) => thrown instanceof SentinelError && thrown.code === "shutting_down");
 });
 
-test("a restart goes on where the pass was, and one that has ended is not begun again", async () => {
+test("Scrubber resumes an unfinished pass after a restart and does not repeat a finished one", async () => {
   const files = { "a-0": ["1", "2"], "b-0": ["1", "2"], "c-0": ["1"] };
-  const first = await Fixture.make(files);
+  const first = await Fixture.create(files);
   await passTime(first.clock, 100, 120_000, () => first.read.length === 3);
   await first.stop();
   assert.deepEqual(first.paths, ["/data/a-0/1", "/data/a-0/2", "/data/b-0/1"]);
-  const second = await Fixture.make(files, first.disk, first.clock);
+  const second = await Fixture.create(files, first.disk, first.clock);
   await passTime(second.clock, 100, 120_000, () => second.counters.scrubPasses === 1);
   assert.deepEqual(second.paths, ["/data/b-0/2", "/data/c-0/1"]);
   await second.stop();
-  const third = await Fixture.make(files, first.disk, first.clock);
+  const third = await Fixture.create(files, first.disk, first.clock);
   third.clock.advance(3 * DAY_MS);
   await settle();
   assert.deepEqual(third.paths, []);
@@ -175,25 +175,25 @@ test("a restart goes on where the pass was, and one that has ended is not begun 
   await third.stop();
 });
 
-test("a kill loses at most the place of the last minute", async () => {
+test("Scrubber loses at most one minute of progress when killed", async () => {
   const files = { "a-0": Array.from({ length: 200 }, (_, at) => String(at).padStart(3, "0")) };
-  const first = await Fixture.make(files);
+  const first = await Fixture.create(files);
   await passTime(first.clock, 100, 300_000, () => first.read.length === 150);
   const disk = first.disk.crash("kill");
-  const second = await Fixture.make(files, disk, first.clock);
+  const second = await Fixture.create(files, disk, first.clock);
   await passTime(second.clock, 100, 120_000, () => second.read.length === 1);
   assert.ok(second.paths[0]! >= "/data/a-0/089" && second.paths[0]! <= "/data/a-0/150", String(second.paths));
   await first.stop();
   await second.stop();
 });
 
-test("a place that cannot be noted, is not readable, or lies in the future keeps no pass from beginning", async () => {
+test("Scrubber completes a pass if its checkpoint is unwritable, unreadable or in the future", async () => {
   const future = { startedMs: 10 ** 15, coveredMs: 10 ** 15, isFinished: true, source: "", file: "" };
   for (const bytes of [new TextEncoder().encode("{"), encodeScrubCheckpoint(future), new Uint8Array(70_000)]) {
     const disk = new FaultyDisk();
     await disk.makeDirectory("/data");
     disk.put(FILE, bytes);
-    const fixture = await Fixture.make({ "a-0": ["1"] }, disk);
+    const fixture = await Fixture.create({ "a-0": ["1"] }, disk);
     await passTime(fixture.clock, 100, 120_000, () => fixture.counters.scrubPasses === 1);
     assert.equal(fixture.counters.scrubLagMs, 0);
     await fixture.stop();
@@ -201,12 +201,12 @@ test("a place that cannot be noted, is not readable, or lies in the future keeps
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data");
   disk.failNext("write", "no_space", { suffix: "scrub-checkpoint.tmp" });
-  const fixture = await Fixture.make({ "a-0": ["1"] }, disk);
+  const fixture = await Fixture.create({ "a-0": ["1"] }, disk);
   await passTime(fixture.clock, 100, 120_000, () => fixture.counters.scrubPasses === 1);
   await fixture.stop();
 });
 
-test("the scrub's checkpoint is read as it was written", () => {
+test("decodeScrubCheckpoint() round-trips a checkpoint and rejects invalid ones", () => {
   const checkpoint = { startedMs: 17, coveredMs: 5, isFinished: false, source: "ö-0", file: "00.log" };
   assert.deepEqual(decodeScrubCheckpoint(encodeScrubCheckpoint(checkpoint)), checkpoint);
   for (
@@ -216,35 +216,37 @@ test("the scrub's checkpoint is read as it was written", () => {
   }
 });
 
-test("each damaged place is reported once and counted; after a repair it may be reported again", async () => {
-  const fixture = await Fixture.make({ "a-0": ["1", "2"] });
-  const { clock, counters, damaged, told } = fixture;
-  damaged.set("/data/a-0/1", [corruptionAt("/data/a-0/1"), corruptionAt("/data/a-0/1", 90)]);
-  damaged.set("/data/a-0/2", [{ ...corruptionAt("/data/a-0/2"), isRepaired: true }]);
+test("Scrubber reports and counts each corrupt range once, and again after a repair", async () => {
+  const fixture = await Fixture.create({ "a-0": ["1", "2"] });
+  const { clock, counters, corruptions, errors } = fixture;
+  corruptions.set("/data/a-0/1", [corruptionAt("/data/a-0/1"), corruptionAt("/data/a-0/1", 90)]);
+  corruptions.set("/data/a-0/2", [{ ...corruptionAt("/data/a-0/2"), isRepaired: true }]);
   await passTime(clock, 100, 120_000, () => counters.scrubPasses === 1);
-  assert.equal(told.length, 3);
-  assert.match(told[0]!.message, /Corrupt file \/data\/a-0\/1 at position 7: bad/);
-  assert.match(told[2]!.message, /made anew/);
-  assert.deepEqual(told[0]!.facts, { file: "/data/a-0/1", position: 7 });
+  assert.equal(errors.length, 3);
+  assert.match(errors[0]!.message, /Corrupt file \/data\/a-0\/1 at position 7: bad/);
+  assert.match(errors[2]!.message, /the file was rebuilt/);
+  assert.deepEqual(errors[0]!.facts, { file: "/data/a-0/1", position: 7 });
   clock.advance(7 * DAY_MS);
   await passTime(clock, 100, 120_000, () => counters.scrubPasses === 2);
-  assert.equal(told.length, 4);
-  assert.equal(counters.scrubDamage, 4);
-  assert.equal(counters.scrubDamagedPlaces, 3);
+  assert.equal(errors.length, 4);
+  assert.equal(counters.scrubCorruptions, 4);
+  assert.equal(counters.scrubCorruptRanges, 3);
   await fixture.stop();
 });
 
-test("how far a pass is behind shows in its lag", async () => {
-  const fixture = await Fixture.make({ "a-0": Array.from({ length: 2_000 }, (_, at) => String(at).padStart(4, "0")) });
+test("Scrubber reports how overdue a pass is as its lag", async () => {
+  const fixture = await Fixture.create({
+    "a-0": Array.from({ length: 2_000 }, (_, at) => String(at).padStart(4, "0")),
+  });
   const { clock, counters } = fixture;
   clock.advance(CHECK_MS);
   await settle();
   assert.equal(counters.scrubLagMs, 0);
   assert.ok(counters.scrubRemainingBytes > 1_900_000);
   await fixture.stop();
-  // The broker was down for nine days, two of them too many.
+  // The broker was down for nine days, two more than the scrub period.
   clock.advance(9 * DAY_MS);
-  const second = await Fixture.make(fixture.files, fixture.disk, clock);
+  const second = await Fixture.create(fixture.files, fixture.disk, clock);
   clock.advance(CHECK_MS);
   await settle();
   assert.ok(second.counters.scrubLagMs > 1.9 * DAY_MS && second.counters.scrubLagMs < 2.1 * DAY_MS);
@@ -264,7 +266,7 @@ function flip(disk: FaultyDisk, path: string, at: number): void {
   disk.put(path, bytes);
 }
 
-test("a broker tells of rot in its log, its description and its metrics, and serves what is sound", async () => {
+test("Scrubber reports corruption in the log, the topic description and the metrics; the partition stays writable", async () => {
   const errors: SentinelError[] = [];
   const opened = await openBroker({ ...IN_DIRECTORIES, ...OPTIONS, onError: (error) => errors.push(error) });
   await using _ = opened;
@@ -288,7 +290,7 @@ test("a broker tells of rot in its log, its description and its metrics, and ser
   assert.equal(await produce(broker, "orders", "more"), 20);
 });
 
-test("a broker with no budget, or in memory, reads nothing again", async () => {
+test("Scrubber is disabled with a rate of 0 or in memory mode", async () => {
   for (const options of [{ ...OPTIONS, scrubBytesPerSecond: 0 }, { ...OPTIONS, memory: true }, {}]) {
     await using opened = await openBroker(options);
     const { broker, clock } = opened;
@@ -299,7 +301,7 @@ test("a broker with no budget, or in memory, reads nothing again", async () => {
   }
 });
 
-test("a stop does not wait for the budget, and leaves nothing open", async () => {
+test("Scrubber stops without waiting for its rate limit and leaves no file open", async () => {
   const opened = await openBroker({ ...OPTIONS, scrubBytesPerSecond: 1 });
   const { broker, clock, disk } = opened;
   await withSegments(broker);

@@ -1,4 +1,4 @@
-/** Batches that the broker has built itself are large pieces of memory, which go back to the allocator early. */
+/** Verifies that freeing the buffers of large broker-built batches early does not corrupt their records. */
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../../src/broker/broker.ts";
@@ -8,7 +8,7 @@ import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { fetchOne, openBroker, valuesOf } from "../../broker/broker_fixture.ts";
 
 const TOPIC = "built";
-/** Each is a batch of its own, and the tail cache holds ten of them. */
+/** Each value fills one batch, and the tail cache holds ten of them. */
 const VALUES = Array.from({ length: 16 }, (_, index) => String.fromCharCode(97 + index).repeat(180_000));
 
 const encoder = new TextEncoder();
@@ -22,7 +22,7 @@ async function produceAll(broker: Broker, acks: Acks): Promise<void> {
   }
 }
 
-/** What is stored; the newest of it is read from the tail cache while older batches lie in the file. */
+/** Reads all records. The newest come from the tail cache and the older ones from the file. */
 async function readAll(broker: Broker): Promise<string[]> {
   const found: string[] = [];
   while (found.length < VALUES.length) found.push(...valuesOf(await fetchOne(broker, TOPIC, 0, found.length)));
@@ -30,13 +30,13 @@ async function readAll(broker: Broker): Promise<string[]> {
 }
 
 const cases: Readonly<Record<string, { options?: Partial<Settings>; config?: Record<string, string> }>> = {
-  "in the log": { options: { storageEngine: "log" } },
-  "in the tree": { options: { storageEngine: "lsm" } },
-  "with the broker's time": { config: { "message.timestamp.type": "LogAppendTime" } },
+  "log engine": { options: { storageEngine: "log" } },
+  "LSM engine": { options: { storageEngine: "lsm" } },
+  "LogAppendTime": { config: { "message.timestamp.type": "LogAppendTime" } },
 };
 
 for (const [name, { options = {}, config = {} }] of Object.entries(cases)) {
-  test(`batches that the broker has built are stored and read as they were: ${name}`, async () => {
+  test(`produceRecords() stores large batches intact: ${name}`, async () => {
     await using opened = await openBroker(options);
     await opened.broker.createTopic(TOPIC, { partitions: 1, config });
     await produceAll(opened.broker, "all");
@@ -45,7 +45,7 @@ for (const [name, { options = {}, config = {} }] of Object.entries(cases)) {
   });
 }
 
-test("a built batch that is not written yet is not free, though nobody waits for it", async () => {
+test("produceRecords() with acks=0 does not free a batch before it is written", async () => {
   const disk = new FaultyDisk();
   await using opened = await openBroker({ storageEngine: "log" }, disk);
   await opened.broker.createTopic(TOPIC, { partitions: 1 });

@@ -1,4 +1,4 @@
-/** What a producer has compressed: the broker opens it, and goes by its records where the header says otherwise. */
+/** Verifies that the broker decompresses produced batches and trusts their records over their headers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -15,15 +15,17 @@ const CODECS: readonly Codec[] = ["gzip", "snappy", "lz4", "zstd"];
 const { compression } = currentPlatform({ memory: true });
 const ACKS = { acks: "leader" } as const;
 
-/** One record for each time, of `valueBytes` bytes that do not compress to nothing. */
+/**
+ * Builds a batch with one record per timestamp. Each value has `valueBytes` bytes and is not trivially compressible.
+ */
 async function batchOf(codec: Codec, timestamps: readonly number[], valueBytes = 10): Promise<RecordBatch> {
   const value = Uint8Array.from({ length: valueBytes }, (_, at) => (at * 7919) >> 5);
   const records = timestamps.map((timestamp) => ({ key: null, value, headers: [], timestamp }));
   return await compressBatch(buildRecordBatch(records, { nowMs: 0 }), codec, compression);
 }
 
-/** The batch with another newest time in its header, as some clients send it. */
-function misdated(batch: RecordBatch, maxTimestamp: number): RecordBatch {
+/** Returns the batch with a wrong maximum timestamp in its header, as some clients send it. */
+function withMaxTimestamp(batch: RecordBatch, maxTimestamp: number): RecordBatch {
   return rebuiltBatch(batch, { payload: batch.payload, recordCount: batch.recordCount, maxTimestamp });
 }
 
@@ -31,7 +33,7 @@ function withPayload(batch: RecordBatch, payload: Uint8Array): RecordBatch {
   return rebuiltBatch(batch, { payload, recordCount: batch.recordCount, maxTimestamp: batch.maxTimestamp });
 }
 
-/** The batch that says to hold `count` records. */
+/** Returns the batch with a header that claims `count` records. */
 function withRecordCount(batch: RecordBatch, count: number): RecordBatch {
   const bytes = batch.bytes.slice();
   new DataView(bytes.buffer).setInt32(23, count - 1);
@@ -39,16 +41,18 @@ function withRecordCount(batch: RecordBatch, count: number): RecordBatch {
   return rebuiltBatch(new RecordBatch(bytes), { payload, recordCount: count, maxTimestamp });
 }
 
-test("the newest time of a compressed batch is its records': searches by time find them, and the checksum agrees", async () => {
+test("produceBatch() corrects a compressed batch's maximum timestamp and checksum, so that timestamp lookups work", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   const now = clock.nowMs();
   for (const codec of CODECS) {
-    // kafkajs writes the last record's time, older versions of Sarama wrote none; and a large batch.
-    for (const [said, valueBytes] of [[now - 5_000, 10], [-1, 10], [now + 9_000, 10], [-1, 100_000]] as const) {
-      const topic = `${codec}-${said}-${valueBytes}`;
+    // kafkajs writes the last record's timestamp, and older Sarama versions write none. The last case is a large batch.
+    for (
+      const [headerTimestamp, valueBytes] of [[now - 5_000, 10], [-1, 10], [now + 9_000, 10], [-1, 100_000]] as const
+    ) {
+      const topic = `${codec}-${headerTimestamp}-${valueBytes}`;
       await broker.createTopic(topic);
-      const sent = misdated(await batchOf(codec, [now - 5_000, now, now - 4_000], valueBytes), said);
+      const sent = withMaxTimestamp(await batchOf(codec, [now - 5_000, now, now - 4_000], valueBytes), headerTimestamp);
       await broker.produceBatch(topic, 0, sent, ACKS);
       const [stored] = (await fetchOne(broker, topic)).batches;
       assert.deepEqual([stored!.maxTimestamp, stored!.hasValidCrc()], [now, true], topic);
@@ -58,31 +62,31 @@ test("the newest time of a compressed batch is its records': searches by time fi
   }
 });
 
-test("retention goes by the times of compressed records, not by what their batch's header says", async () => {
+test("retention uses the timestamps of compressed records, not the producer's batch header", async () => {
   await using opened = await openBroker({ retentionCheckMs: 1_000 });
   const { broker, clock } = opened;
   const now = clock.nowMs();
   const config = { "segment.bytes": "150", "retention.ms": "50000" };
   const startOf = async (topic: string, from: number) => (await fetchOne(broker, topic, 0, from)).logStart;
-  // Retention goes over the topics in this order: when the second has lost its records, the first has kept them.
+  // Retention processes the topics in this order, so the first has been checked by the time the second loses records.
   for (
-    const [topic, timestamps, said] of [
+    const [topic, timestamps, headerTimestamp] of [
       ["fresh", [now - 90_000, now], now - 90_000],
       ["expired", [now - 90_000, now - 80_000], now],
     ] as const
   ) {
     await broker.createTopic(topic, { config });
-    await broker.produceBatch(topic, 0, misdated(await batchOf("gzip", timestamps), said), ACKS);
-    await produce(broker, topic, "of the active segment");
+    await broker.produceBatch(topic, 0, withMaxTimestamp(await batchOf("gzip", timestamps), headerTimestamp), ACKS);
+    await produce(broker, topic, "in the active segment");
   }
-  for (let turn = 0; turn < 40 && await startOf("expired", 2) === 0; turn += 1) {
+  for (let tick = 0; tick < 40 && await startOf("expired", 2) === 0; tick += 1) {
     clock.advance(1_000);
     await new Promise((resolve) => setTimeout(resolve));
   }
   assert.deepEqual([await startOf("expired", 2), await startOf("fresh", 2)], [2, 0]);
 });
 
-test("the limits of message.timestamp.before and after hold inside compressed batches", async () => {
+test("produceBatch() enforces the message.timestamp limits on the records of compressed batches", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   const now = clock.nowMs();
@@ -90,42 +94,42 @@ test("the limits of message.timestamp.before and after hold inside compressed ba
   await broker.createTopic("timed", { config });
   for (const codec of CODECS) {
     for (const timestamps of [[now - 1_001, now], [now, now + 1_001]]) {
-      const batch = misdated(await batchOf(codec, timestamps), now);
+      const batch = withMaxTimestamp(await batchOf(codec, timestamps), now);
       await assert.rejects(broker.produceBatch("timed", 0, batch, ACKS), { code: "invalid_timestamp" });
     }
-    // A header alone makes no record late.
-    const batch = misdated(await batchOf(codec, [now - 1_000, now + 1_000]), now - 9_000);
+    // An out-of-range timestamp in the header alone is not an error.
+    const batch = withMaxTimestamp(await batchOf(codec, [now - 1_000, now + 1_000]), now - 9_000);
     await broker.produceBatch("timed", 0, batch, ACKS);
   }
   assert.equal((await fetchOne(broker, "timed")).highWatermark, 2 * CODECS.length);
 });
 
-test("a compressed batch that cannot be opened, or holds another number of records than it says, is refused", async () => {
+test("produceBatch() rejects a batch that cannot be decompressed or has a wrong record count", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders");
   for (const codec of CODECS) {
-    // One that is opened at once, and one that waits for its turn.
+    // The small batch is decompressed synchronously, and the large one in the conversion queue.
     for (const valueBytes of [10, 100_000]) {
       const good = await batchOf(codec, [clock.nowMs(), clock.nowMs()], valueBytes);
       const bad = {
         garbage: withPayload(good, new Uint8Array(20).fill(0x41)),
-        "cut off": withPayload(good, good.payload.subarray(0, -5)),
-        "without a block": withPayload(good, new Uint8Array(0)),
+        "truncated": withPayload(good, good.payload.subarray(0, -5)),
+        "empty payload": withPayload(good, new Uint8Array(0)),
         "more records": withRecordCount(good, 3),
         "fewer records": withRecordCount(good, 1),
       };
-      for (const [what, batch] of Object.entries(bad)) {
-        const name = `${codec} ${valueBytes} ${what}`;
+      for (const [variant, batch] of Object.entries(bad)) {
+        const name = `${codec} ${valueBytes} ${variant}`;
         await assert.rejects(broker.produceBatch("orders", 0, batch, ACKS), { code: "invalid_record" }, name);
-        await assert.rejects(broker.produceBatch("made-for-it", 0, batch, ACKS), { code: "invalid_record" }, name);
+        await assert.rejects(broker.produceBatch("auto-created", 0, batch, ACKS), { code: "invalid_record" }, name);
       }
     }
   }
   assert.equal((await fetchOne(broker, "orders")).highWatermark, 0);
 });
 
-deepTest("a batch may expand up to the limit, and is too large above it", async () => {
+deepTest("produceBatch() accepts a batch that expands to decompressedBytesMax and rejects a larger one", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders");
@@ -147,7 +151,7 @@ deepTest("a batch may expand up to the limit, and is too large above it", async 
   await assert.rejects(expanding("gzip", LIMITS.decompressedBytesMax + 1), { code: "too_large" });
 });
 
-test("batches of one partition are stored in the order in which they came, whether or not they are compressed", async () => {
+test("produceBatch() preserves the order of compressed and uncompressed batches in a partition", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 2 });
@@ -163,13 +167,13 @@ test("batches of one partition are stored in the order in which they came, wheth
   assert.deepEqual(acks.map(({ first }) => first), sent.map((_, at) => at));
 });
 
-deepTest("other partitions do not wait for a batch that expands to the limit", async () => {
+deepTest("produceBatch() does not block other partitions while it decompresses a very large batch", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 2 });
   const nowMs = clock.nowMs();
   const record = { key: null, value: new Uint8Array(LIMITS.decompressedBytesMax - 100), headers: [] };
-  // lz4 is opened on the event loop, in hundreds of slices.
+  // LZ4 is decompressed on the event loop, in hundreds of slices.
   const bomb = await compressBatch(buildRecordBatch([record], { nowMs }), "lz4", compression);
   const done: string[] = [];
   const send = async (name: string, partition: number, batch: RecordBatch) => {
@@ -181,7 +185,7 @@ deepTest("other partitions do not wait for a batch that expands to the limit", a
   assert.deepEqual(done, ["small", "bomb"]);
 });
 
-test("an idempotent producer's compressed batch is stored once, however often it is sent", async () => {
+test("produceBatch() deduplicates retries of an idempotent producer's compressed batch", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders");
@@ -192,7 +196,7 @@ test("an idempotent producer's compressed batch is stored once, however often it
     producerEpoch: 0,
     baseSequence: 0,
   });
-  const compressed = misdated(await compressBatch(batch, "gzip", compression), -1);
+  const compressed = withMaxTimestamp(await compressBatch(batch, "gzip", compression), -1);
   const send = () => broker.produceBatch("orders", 0, new RecordBatch(compressed.bytes.slice()), ACKS);
   const acks = [...await Promise.all([send(), send()]), await send()];
   assert.deepEqual(acks.map(({ first }) => first), [0, 0, 0]);

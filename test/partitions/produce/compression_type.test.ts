@@ -1,4 +1,4 @@
-/** `compression.type`: the form in which a topic's batches are stored, whatever their producers sent. */
+/** Verifies that batches are stored with the topic's `compression.type`, whichever codec the producer used. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeCompression } from "../../../adapters/node/compression.ts";
@@ -24,14 +24,14 @@ async function batchOf(opened: OpenedBroker, values: readonly string[], codec?: 
   return codec === undefined ? batch : await compressBatch(batch, codec, nodeCompression);
 }
 
-async function refused(code: ErrorCode, work: Promise<unknown>): Promise<void> {
+async function assertRejected(code: ErrorCode, work: Promise<unknown>): Promise<void> {
   await assert.rejects(work, (thrown) => {
     assert.ok(thrown instanceof SentinelError && thrown.code === code, String(thrown));
     return true;
   });
 }
 
-test("each codec turns into each other, with records, producer and sequences as they were", async () => {
+test("compression.type converts between all codecs and preserves records, producer id and sequences", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   for (const target of ["uncompressed", ...CODECS] as const) {
@@ -48,7 +48,7 @@ test("each codec turns into each other, with records, producer and sequences as 
   }
 });
 
-test("single records are compressed too; the setting producer keeps the client's codec", async () => {
+test("compression.type applies to produceRecords(), and the value producer retains the client's codec", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("zipped", { config: { "compression.type": "zstd", "compression.zstd.level": "19" } });
@@ -60,14 +60,14 @@ test("single records are compressed too; the setting producer keeps the client's
   assert.deepEqual((await fetchOne(broker, "kept")).batches.map(({ codec }) => codec), ["none", "lz4"]);
 });
 
-test("batches of one partition are appended in the order in which they came, however long each takes", async () => {
+test("compression.type preserves the order of a partition's batches, however long each conversion takes", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders", { config: { "compression.type": "gzip" } });
   const acks = await Promise.all(Array.from({ length: 30 }, async (_, at) => {
     const value = new TextEncoder().encode(`${at}`.padEnd(at % 3 === 0 ? 200_000 : 10, "."));
     const batch = buildRecordBatch([{ key: null, value, headers: [] }], { nowMs: opened.clock.nowMs() });
-    // Every other one is in its form already and has nothing to wait for but its turn.
+    // Some batches already have the topic's codec, and wait only for the batches ahead of them.
     const sent = at % 2 === 0 ? batch : at % 5 === 0 ? await compressBatch(batch, "gzip", nodeCompression) : batch;
     return sent;
   })).then((batches) =>
@@ -76,33 +76,33 @@ test("batches of one partition are appended in the order in which they came, how
   assert.deepEqual(acks.map(({ first }) => first), Array.from({ length: 30 }, (_, at) => at));
 });
 
-test("a bomb, a block that does not open, and a batch that grows too large are refused", async () => {
+test("compression.type rejects a decompression bomb, an invalid payload and a batch that grows too large", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const settings = { "compression.type": "uncompressed", "max.message.bytes": "1000" };
   await broker.createTopic("plain", { config: settings });
-  // Some hundred bytes that expand to more than is ever opened.
+  // A few hundred bytes that expand beyond the decompression limit.
   const zeros = await nodeCompression.compress("zstd", new Uint8Array(70 * 1024 * 1024));
   const bomb = withPayload(await batchOf(opened, ["x"], "zstd"), zeros);
-  await refused("too_large", broker.produceBatch("plain", 0, bomb, { acks: "leader" }));
-  await refused(
+  await assertRejected("too_large", broker.produceBatch("plain", 0, bomb, { acks: "leader" }));
+  await assertRejected(
     "too_large",
     broker.produceBatch("plain", 0, await batchOf(opened, ["x".repeat(2_000)], "gzip"), { acks: "leader" }),
   );
   const broken = withPayload(await batchOf(opened, ["x"], "gzip"), Uint8Array.of(1, 2, 3));
-  await refused("invalid_record", broker.produceBatch("plain", 0, broken, { acks: "leader" }));
-  // The records inside are looked at, once it is open.
-  const lying = withPayload(
+  await assertRejected("invalid_record", broker.produceBatch("plain", 0, broken, { acks: "leader" }));
+  // The records are validated after decompression.
+  const invalidRecords = withPayload(
     await batchOf(opened, ["x"], "gzip"),
     await nodeCompression.compress("gzip", bytesOf("no")),
   );
-  await refused("invalid_record", broker.produceBatch("plain", 0, lying, { acks: "leader" }));
+  await assertRejected("invalid_record", broker.produceBatch("plain", 0, invalidRecords, { acks: "leader" }));
   assert.equal((await fetchOne(broker, "plain")).highWatermark, 0);
 });
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A batch with another block, and a checksum that agrees with it. */
+/** Returns the batch with a different payload and a matching checksum. */
 function withPayload(batch: RecordBatch, payload: Uint8Array): RecordBatch {
   return rebuiltBatch(batch, { payload, recordCount: batch.recordCount, maxTimestamp: batch.maxTimestamp });
 }

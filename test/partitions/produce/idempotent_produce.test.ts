@@ -1,4 +1,6 @@
-/** Batches with a producer id through the broker: what is answered when, and what is in the log. */
+/**
+ * Verifies that the broker deduplicates the batches of idempotent producers and acknowledges retries only when durable.
+ */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
@@ -20,7 +22,7 @@ function send({ broker }: OpenedBroker, sequence: number, text?: string): Promis
   return broker.produceBatch("orders", 0, batchOf(sequence, text), { acks: "all" });
 }
 
-/** Holds back each sync of a segment until it is released. */
+/** Blocks every segment fsync until `release` is called. */
 function holdSyncs(disk: FaultyDisk): { readonly held: Promise<void>; release(): void } {
   let reached = (): void => {};
   let open = (): void => {};
@@ -41,7 +43,7 @@ function holdSyncs(disk: FaultyDisk): { readonly held: Promise<void>; release():
   };
 }
 
-/** Whether a promise has settled, once everything that was ready has run. */
+/** Whether a promise has settled after all runnable tasks have run. */
 async function isSettled(promise: Promise<unknown>): Promise<boolean> {
   let settled = false;
   promise.then(() => settled = true, () => settled = true);
@@ -49,7 +51,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
   return settled;
 }
 
-test("a retry is answered with the original's offset and is in the log once", async () => {
+test("idempotent produce: a retry returns the original offset and is stored once", async () => {
   await using opened = await openBroker();
   equal((await send(opened, 0)).first, 0);
   equal((await send(opened, 1)).first, 1);
@@ -58,7 +60,7 @@ test("a retry is answered with the original's offset and is in the log once", as
   equal(opened.broker.counters.recordsProduced, 2);
 });
 
-test("a retry says when the original was appended, where the log sets the time", async () => {
+test("idempotent produce: a retry returns the original LogAppendTime", async () => {
   await using opened = await openBroker();
   await opened.broker.createTopic("orders", { config: { "message.timestamp.type": "LogAppendTime" } });
   const { logAppendTimeMs } = await send(opened, 0);
@@ -66,7 +68,7 @@ test("a retry says when the original was appended, where the log sets the time",
   equal((await send(opened, 0)).logAppendTimeMs, logAppendTimeMs);
 });
 
-test("a gap and an older epoch are refused with Kafka's codes", async () => {
+test("idempotent produce: a sequence gap and a stale epoch are rejected with Kafka's errors", async () => {
   await using opened = await openBroker();
   await send(opened, 0);
   await rejects(send(opened, 2), { code: "out_of_order_sequence" });
@@ -76,13 +78,13 @@ test("a gap and an older epoch are refused with Kafka's codes", async () => {
   await rejects(send(opened, 1), { code: "invalid_producer_epoch" });
 });
 
-test("a batch of a transaction is refused: there are none", async () => {
+test("idempotent produce: a transactional batch is rejected", async () => {
   await using opened = await openBroker();
   const sent = opened.broker.produceBatch("orders", 0, batchOf(0, "", true), { acks: "all" });
   await rejects(sent, { code: "forbidden_transactional_id" });
 });
 
-test("batches under way follow each other, and a retry of one waits until the original is durable", async () => {
+test("idempotent produce: batches can be pipelined, and a retry waits until the original is durable", async () => {
   await using opened = await openBroker();
   await opened.broker.createTopic("orders");
   const syncs = holdSyncs(opened.disk);
@@ -95,7 +97,7 @@ test("batches under way follow each other, and a retry of one waits until the or
   deepEqual([(await first).first, (await second).first, (await retry).first], [0, 1, 0]);
 });
 
-test("a retry of what is cut back fails with it, and the sequence can be sent again", async () => {
+test("idempotent produce: a retry of a rolled-back batch fails too, and the sequence can be resent", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   await broker.createTopic("orders");
@@ -110,15 +112,15 @@ test("a retry of what is cut back fails with it, and the sequence can be sent ag
   const [original, retry, next] = await Promise.allSettled([send(opened, 1), send(opened, 1), send(opened, 2)]);
   fails = false;
   disk.before = before;
-  for (const refused of [original, retry, next]) {
-    equal(refused.status, "rejected");
-    equal(((refused as PromiseRejectedResult).reason as SentinelError).code, "storage_error");
+  for (const outcome of [original, retry, next]) {
+    equal(outcome.status, "rejected");
+    equal(((outcome as PromiseRejectedResult).reason as SentinelError).code, "storage_error");
   }
   equal((await send(opened, 1)).first, 1);
   deepEqual(await values(broker, "orders"), ["value 0", "value 1"]);
 });
 
-test("a log that has failed acknowledges no retry", async () => {
+test("idempotent produce: a failed log does not acknowledge retries", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({}, disk);
@@ -134,12 +136,12 @@ test("a log that has failed acknowledges no retry", async () => {
     await rejects(send(opened, 1), { code: "storage_error" });
     disk.before = before;
   }
-  await using again = await openBroker({}, disk);
-  const { first } = await send(again, 1);
-  deepEqual([first, await values(again.broker, "orders")], [1, ["value 0", "value 1"]]);
+  await using reopened = await openBroker({}, disk);
+  const { first } = await send(reopened, 1);
+  deepEqual([first, await values(reopened.broker, "orders")], [1, ["value 0", "value 1"]]);
 });
 
-test("a retry after a clean stop, and after a trim of all segments, is known", async () => {
+test("idempotent produce: a retry is recognized after a clean shutdown and after all segments are trimmed", async () => {
   const disk = new FaultyDisk();
   for (let sequence = 0; sequence < 5; sequence++) {
     await using opened = await openBroker({}, disk);
@@ -151,8 +153,8 @@ test("a retry after a clean stop, and after a trim of all segments, is known", a
     for (let sequence = 0; sequence < 5; sequence++) equal((await send(opened, sequence)).first, sequence);
     await opened.broker.deleteRecordsBefore("orders", 0, 5);
   }
-  await using again = await openBroker({}, disk);
-  equal((await send(again, 4)).first, 4);
-  equal((await send(again, 5)).first, 5);
-  deepEqual(await values(again.broker, "orders"), ["value 5"]);
+  await using reopened = await openBroker({}, disk);
+  equal((await send(reopened, 4)).first, 4);
+  equal((await send(reopened, 5)).first, 5);
+  deepEqual(await values(reopened.broker, "orders"), ["value 5"]);
 });

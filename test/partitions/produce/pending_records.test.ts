@@ -9,19 +9,19 @@ import { openBroker } from "../../broker/broker_fixture.ts";
 
 const MAX = LIMITS.brokerPendingObjectsMax;
 
-/** One record that counts for so many objects. */
+/** Returns one record that, with its headers, counts as `count` objects. */
 function objects(count: number): ProducerRecord[] {
   return [{ record: { key: null, value: null, headers: Array(count - 1).fill({ key: "", value: null }) } }];
 }
 
-test("records and headers that wait are bounded, with a reserve for small calls", async () => {
+test("PendingRecords limits pending records and headers, with a reserve for small requests", async () => {
   for (const [count, limit] of [[1_000, MAX], [1_001, 0.75 * MAX]] as const) {
     for (const more of [-1, 0, 1]) {
       const pending = new PendingRecords();
       const stored = Promise.withResolvers<void>();
       const first = pending.hold(objects(limit - count + more), () => stored.promise);
-      const outcome = await pending.hold(objects(count), async () => "taken").catch(({ code }) => code);
-      equal(outcome, more > 0 ? "overloaded" : "taken");
+      const outcome = await pending.hold(objects(count), async () => "accepted").catch(({ code }) => code);
+      equal(outcome, more > 0 ? "overloaded" : "accepted");
       stored.reject(new Error("The disk is full"));
       await rejects(first, /full/);
       await pending.hold(objects(MAX + 1), async () => {});
@@ -29,7 +29,7 @@ test("records and headers that wait are bounded, with a reserve for small calls"
   }
 });
 
-test("all callers share that bound, with a key or without", async () => {
+test("PendingRecords applies one limit to all clients, with or without an idempotency key", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const platform = currentPlatform({ memory: true });

@@ -9,8 +9,11 @@ import { currentPlatform } from "../../adapters/current.ts";
 
 const SETTINGS = settingsWith({ data: "/data" });
 
-/** A client could take a partition down for good: what is stored damaged is found at the next start, and called damage. */
-test("a produced batch that does not agree with its checksum is refused, and the next start finds nothing wrong", async () => {
+/**
+ * If a corrupt batch were stored, the next startup would treat it as disk corruption, so a client could take a
+ * partition offline permanently.
+ */
+test("produceBatch() rejects a batch with a wrong checksum, and the next startup finds no corruption", async () => {
   const disk = memoryDisk();
   const platform = { ...currentPlatform(), disk };
   const { broker } = await Broker.open(platform, SETTINGS);
@@ -18,14 +21,14 @@ test("a produced batch that does not agree with its checksum is refused, and the
   for (const at of [21, 43, BATCH_HEADER_BYTES + 20]) {
     const bytes = buildRecordBatch([record], { nowMs: 1_000 }).bytes;
     bytes[at]! ^= 1;
-    const damaged = broker.produceBatch("orders", 0, new RecordBatch(bytes), { acks: "all" });
-    await rejects(damaged, { code: "corrupt_batch" }, `byte ${at}`);
+    const corrupt = broker.produceBatch("orders", 0, new RecordBatch(bytes), { acks: "all" });
+    await rejects(corrupt, { code: "corrupt_batch" }, `byte ${at}`);
   }
   equal(broker.describeTopic("orders"), null);
   await broker.produceBatch("orders", 0, buildRecordBatch([record], { nowMs: 1_000 }), { acks: "all" });
   await broker.close();
-  const { broker: again, report } = await Broker.open(platform, SETTINGS);
+  const { broker: reopened, report } = await Broker.open(platform, SETTINGS);
   deepEqual(report.offline, []);
-  equal(again.ownPartitions("orders")[0]?.end, 1);
-  await again.close();
+  equal(reopened.ownPartitions("orders")[0]?.end, 1);
+  await reopened.close();
 });

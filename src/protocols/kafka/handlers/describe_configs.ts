@@ -5,7 +5,7 @@
 import { LIMITS } from "../../../base/limits.ts";
 import type { ConfigEntry } from "../../../metadata/config_entry.ts";
 import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
-import { topicNameFault } from "../../../metadata/topic_name.ts";
+import { validateTopicName } from "../../../metadata/topic_name.ts";
 import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../configs.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
@@ -76,7 +76,7 @@ function entriesOf(
     case RESOURCE_TYPES.topic: {
       const entries = broker.describeTopicConfig(resourceName);
       if (entries !== null) return [...entries];
-      const nameError = topicNameFault(resourceName);
+      const nameError = validateTopicName(resourceName);
       return nameError === null
         ? { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: null }
         : { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };

@@ -102,9 +102,21 @@ test("CreateTopics rejects invalid topics with Kafka's messages and creates the 
       KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION,
       /^Topic name is invalid: the length of 'x+' is longer than the max allowed length 249$/,
     ],
-    [topic("__cluster_metadata"), KAFKA_ERRORS.INVALID_REQUEST, "Creation of internal topic __cluster_metadata is prohibited."],
-    [topic("p0", { numPartitions: 0 }), KAFKA_ERRORS.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value."],
-    [topic("p-2", { numPartitions: -2 }), KAFKA_ERRORS.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value."],
+    [
+      topic("__cluster_metadata"),
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Creation of internal topic __cluster_metadata is prohibited.",
+    ],
+    [
+      topic("p0", { numPartitions: 0 }),
+      KAFKA_ERRORS.INVALID_PARTITIONS,
+      "Number of partitions was set to an invalid non-positive value.",
+    ],
+    [
+      topic("p-2", { numPartitions: -2 }),
+      KAFKA_ERRORS.INVALID_PARTITIONS,
+      "Number of partitions was set to an invalid non-positive value.",
+    ],
     [
       topic("r0", { replicationFactor: 0 }),
       KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,
@@ -115,7 +127,11 @@ test("CreateTopics rejects invalid topics with Kafka's messages and creates the 
       KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,
       "Replication factor must be larger than 0, or -1 to use the default value.",
     ],
-    [topic("r2", { replicationFactor: 2 }), KAFKA_ERRORS.INVALID_REPLICATION_FACTOR, /^Unable to replicate the partition 2 time\(s\)/],
+    [
+      topic("r2", { replicationFactor: 2 }),
+      KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,
+      /^Unable to replicate the partition 2 time\(s\)/,
+    ],
     [
       topic("as1", { assignments: [{ partitionIndex: 0, brokerIds: [1] }] }),
       KAFKA_ERRORS.INVALID_REQUEST,
@@ -126,26 +142,70 @@ test("CreateTopics rejects invalid topics with Kafka's messages and creates the 
       KAFKA_ERRORS.INVALID_REQUEST,
       `${both} numPartitions was not set to -1.`,
     ],
-    [assigned("as3", [1, [1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"],
-    [assigned("as4", [0, [1]], [2, [1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"],
-    [assigned("as5", [-1, [1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"],
-    [assigned("as6", [0, [7]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} broker 7, but no such broker is registered.`],
+    [
+      assigned("as3", [1, [1]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "partitions should be a consecutive 0-based integer sequence",
+    ],
+    [
+      assigned("as4", [0, [1]], [2, [1]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "partitions should be a consecutive 0-based integer sequence",
+    ],
+    [
+      assigned("as5", [-1, [1]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "partitions should be a consecutive 0-based integer sequence",
+    ],
+    [
+      assigned("as6", [0, [7]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      `${includes} broker 7, but no such broker is registered.`,
+    ],
     [assigned("as7", [0, []]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} an empty replica list.`],
     [assigned("as8", [0, [1, 1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} the broker 1 more than once.`],
-    [assigned("as9", [0, [1]], [0, [1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "Found multiple manual partition assignments for partition 0"],
-    [assigned("as10", [0, [2, 1]]), KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} broker 2, but no such broker is registered.`],
+    [
+      assigned("as9", [0, [1]], [0, [1]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "Found multiple manual partition assignments for partition 0",
+    ],
+    [
+      assigned("as10", [0, [2, 1]]),
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      `${includes} broker 2, but no such broker is registered.`,
+    ],
     [
       configured("c1", ["retention.ms", "x"]),
       KAFKA_ERRORS.INVALID_CONFIG,
       "Invalid value x for configuration retention.ms: Not a number of type LONG",
     ],
     [configured("c2", ["no.such", "x"]), KAFKA_ERRORS.INVALID_CONFIG, "Unknown topic config name: no.such"],
-    [configured("c4", ["retention.ms", "x"], ["no.such", "x"]), KAFKA_ERRORS.INVALID_CONFIG, "Unknown topic config name: no.such"],
-    [configured("c3", ["a", null], ["b", null]), KAFKA_ERRORS.INVALID_CONFIG, "Null value not supported for topic configs: a,b"],
+    [
+      configured("c4", ["retention.ms", "x"], ["no.such", "x"]),
+      KAFKA_ERRORS.INVALID_CONFIG,
+      "Unknown topic config name: no.such",
+    ],
+    [
+      configured("c3", ["a", null], ["b", null]),
+      KAFKA_ERRORS.INVALID_CONFIG,
+      "Null value not supported for topic configs: a,b",
+    ],
     // Errors follow Kafka's validation order: name, configs, replication factor, partitions.
-    [{ ...configured("a/b", ["no.such", null]), numPartitions: 0 }, KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, /^Topic name is invalid/],
-    [{ ...configured("o1", ["no.such", "x"]), numPartitions: 0, replicationFactor: 0 }, KAFKA_ERRORS.INVALID_CONFIG, /^Unknown topic config/],
-    [topic("o2", { numPartitions: 0, replicationFactor: 0 }), KAFKA_ERRORS.INVALID_REPLICATION_FACTOR, /^Replication factor/],
+    [
+      { ...configured("a/b", ["no.such", null]), numPartitions: 0 },
+      KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION,
+      /^Topic name is invalid/,
+    ],
+    [
+      { ...configured("o1", ["no.such", "x"]), numPartitions: 0, replicationFactor: 0 },
+      KAFKA_ERRORS.INVALID_CONFIG,
+      /^Unknown topic config/,
+    ],
+    [
+      topic("o2", { numPartitions: 0, replicationFactor: 0 }),
+      KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,
+      /^Replication factor/,
+    ],
     [topic("o3", { numPartitions: 0, replicationFactor: 2 }), KAFKA_ERRORS.INVALID_PARTITIONS, /^Number of partitions/],
   ];
   for (const validateOnly of [true, false]) {
@@ -221,7 +281,9 @@ test("CreateTopics with validateOnly creates nothing", async () => {
 test("topic admin APIs return REQUEST_TIMED_OUT and change nothing if the timeout is not positive", async () => {
   await using session = await openAdminSession();
   for (const timeoutMs of [0, -1]) {
-    deepEqual(await create(session, [topic(`t${timeoutMs}`)], { timeoutMs }), { [`t${timeoutMs}`]: [KAFKA_ERRORS.REQUEST_TIMED_OUT, null] });
+    deepEqual(await create(session, [topic(`t${timeoutMs}`)], { timeoutMs }), {
+      [`t${timeoutMs}`]: [KAFKA_ERRORS.REQUEST_TIMED_OUT, null],
+    });
   }
   deepEqual(await create(session, [topic("last")]), { last: [0, null] });
   deepEqual(session.broker.topicNames(), ["last"]);
@@ -317,7 +379,12 @@ test("DeleteTopics reports an error for each invalid entry and deletes the other
   deepEqual(
     twice.responses.map((response) => [response.name, response.topicId, response.errorCode, response.errorMessage]),
     [
-      ["orders", NO_ID, KAFKA_ERRORS.INVALID_REQUEST, "The provided topic name maps to an ID that was already supplied."],
+      [
+        "orders",
+        NO_ID,
+        KAFKA_ERRORS.INVALID_REQUEST,
+        "The provided topic name maps to an ID that was already supplied.",
+      ],
       [null, topicId, KAFKA_ERRORS.INVALID_REQUEST, "The provided topic name maps to an ID that was already supplied."],
       ["none", NO_ID, KAFKA_ERRORS.INVALID_REQUEST, "Duplicate topic name."],
       [null, OTHER_ID, KAFKA_ERRORS.INVALID_REQUEST, "Duplicate topic id."],
@@ -352,10 +419,30 @@ test("CreatePartitions rejects invalid requests with Kafka's messages and change
   const includes = "The manual partition assignment includes";
   const invalid: readonly (readonly [number, readonly (readonly number[])[] | null, number, string])[] = [
     [2, null, KAFKA_ERRORS.INVALID_PARTITIONS, "Topic already has 2 partition(s)."],
-    [1, null, KAFKA_ERRORS.INVALID_PARTITIONS, "The topic orders currently has 2 partition(s); 1 would not be an increase."],
-    [-1, null, KAFKA_ERRORS.INVALID_PARTITIONS, "The topic orders currently has 2 partition(s); -1 would not be an increase."],
-    [4, [[1]], KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified."],
-    [3, [], KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, "Attempted to add 1 additional partition(s), but only 0 assignment(s) were specified."],
+    [
+      1,
+      null,
+      KAFKA_ERRORS.INVALID_PARTITIONS,
+      "The topic orders currently has 2 partition(s); 1 would not be an increase.",
+    ],
+    [
+      -1,
+      null,
+      KAFKA_ERRORS.INVALID_PARTITIONS,
+      "The topic orders currently has 2 partition(s); -1 would not be an increase.",
+    ],
+    [
+      4,
+      [[1]],
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.",
+    ],
+    [
+      3,
+      [],
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      "Attempted to add 1 additional partition(s), but only 0 assignment(s) were specified.",
+    ],
     [3, [[9]], KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} broker 9, but no such broker is registered.`],
     [3, [[]], KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} an empty replica list.`],
     [3, [[1, 1]], KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} the broker 1 more than once.`],
@@ -363,7 +450,9 @@ test("CreatePartitions rejects invalid requests with Kafka's messages and change
       LIMITS.topicPartitionsMax + 1,
       null,
       KAFKA_ERRORS.INVALID_PARTITIONS,
-      `${LIMITS.topicPartitionsMax + 1} partitions were asked for; a topic can have 1 to ${LIMITS.topicPartitionsMax}`,
+      `Invalid partition count ${
+        LIMITS.topicPartitionsMax + 1
+      }: a topic can have 1 to ${LIMITS.topicPartitionsMax} partitions`,
     ],
   ];
   for (const validateOnly of [true, false]) {
