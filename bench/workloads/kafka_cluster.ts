@@ -95,7 +95,10 @@ async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<
     );
   }
   const mockResult = await confluent(1, {
-    ...{ do: "produce", topic: "none", bytes: 100, seconds: PRODUCE_SECONDS },
+    do: "produce",
+    topic: "none",
+    bytes: 100,
+    seconds: PRODUCE_SECONDS,
     client: { "test.mock.num.brokers": 1 },
   });
   const named = { workload: WORKLOAD, figure: "client_alone_100b_records_per_s", unit: "1/s" };

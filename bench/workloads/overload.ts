@@ -130,7 +130,7 @@ async function watch(broker: Running, durationMs: number) {
     for (let ms = performance.now() - startMs; ms > 0; ms -= OTHER_EVERY_MS) timesMs.push(ms);
     await pause(OTHER_EVERY_MS);
   }
-  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, refused: rejected };
+  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, rejected };
 }
 
 /** `begin` starts the load and returns a function that is then called every `everyMs`. */
@@ -155,7 +155,7 @@ async function measure(
       { workload, figure: `${protocol}_added_mb`, unit: "MB", target: BUDGET },
       (peakBytes - idleBytes) / 1e6,
     ),
-    withoutBaseline({ workload, figure: `${protocol}_other_rejected`, unit: "" }, loaded.refused),
+    withoutBaseline({ workload, figure: `${protocol}_other_rejected`, unit: "" }, loaded.rejected),
     withBaseline(
       { workload, figure: `${protocol}_other_p99_ms`, unit: "ms", beside: "idle", target: { of: "ratio", atMost: 5 } },
       comparisonOf([idle.p99Ms], [loaded.p99Ms]),
