@@ -1,4 +1,4 @@
-/** The certificates in this folder: see `make.sh`. */
+/** Accessors for the test certificates in this folder, which `make.sh` generates. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { ClientTls, ServerTlsFiles } from "../../src/platform/tls.ts";
@@ -7,18 +7,18 @@ export const certificatePath = (name: string): string => fileURLToPath(new URL(n
 
 export const certificateText = (name: string): string => readFileSync(certificatePath(name), "utf8");
 
-/** `server` and `client` are of the authority `ca`; `second-…` of another one. */
+/** `server` and `client` are signed by the CA `ca`; `second-server` and `second-client` are signed by `second-ca`. */
 const pair = (name: string) => ({ certificate: certificateText(`${name}.pem`), key: certificateText(`${name}.key`) });
 
-/** What a listener shows; `asks`: clients must bring a certificate of `ca`. */
-export function serverFiles({ name = "server", asks = false } = {}): ServerTlsFiles {
-  return { ...pair(name), clientAuthorities: asks ? certificateText("ca.pem") : null };
+/** The TLS files of a listener. With `mutual`, clients must present a certificate signed by `ca`. */
+export function serverFiles({ name = "server", mutual = false } = {}): ServerTlsFiles {
+  return { ...pair(name), clientAuthorities: mutual ? certificateText("ca.pem") : null };
 }
 
-/** A client that trusts `ca` or another authority, and may bring a certificate. */
-export function clientTls({ trusts = "ca", brings }: { trusts?: string; brings?: string } = {}): ClientTls {
-  return { authorities: certificateText(`${trusts}.pem`), identity: brings === undefined ? null : pair(brings) };
+/** The TLS options of a client that trusts the CA `trusts` and optionally presents the certificate `presents`. */
+export function clientTls({ trusts = "ca", presents }: { trusts?: string; presents?: string } = {}): ClientTls {
+  return { authorities: certificateText(`${trusts}.pem`), identity: presents === undefined ? null : pair(presents) };
 }
 
-/** Whom `client.pem` was made out to, as Kafka writes it. */
+/** The subject of `client.pem`, formatted as Kafka formats it. */
 export const CLIENT_NAME = "CN=app,OU=Orders,O=Shop\\, Inc.,C=DE";

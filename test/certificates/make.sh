@@ -1,12 +1,12 @@
 #!/bin/sh
-# Makes the certificates of the tests anew. They are valid from 1970 to 9999, so that no clock lets a test fail, and their
-# keys protect nothing. `second-…` is the same from another authority: what a client must refuse, and what a renewal brings.
+# Regenerates the test certificates. They are valid from 1970 to 9999, so that tests pass with any clock, and their keys
+# are not secret. The `second-…` set is signed by another CA, to test untrusted certificates and certificate rotation.
 set -eu
 cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# sign NAME AUTHORITY SUBJECT EXTENSIONS: NAME.pem and NAME.key, signed by AUTHORITY (itself, for an authority).
+# sign NAME AUTHORITY SUBJECT EXTENSIONS: creates NAME.pem and NAME.key, signed by AUTHORITY (self-signed for a CA).
 sign() {
   openssl ecparam -name prime256v1 -genkey -noout | openssl pkcs8 -topk8 -nocrypt -out "$1.key"
   openssl req -new -key "$1.key" -subj "$3" -out "$work/request"

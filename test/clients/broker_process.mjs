@@ -1,4 +1,4 @@
-/** A broker of this tree in a process of its own, for suites that Node.js runs too. */
+/** Runs a broker from this checkout as a child process, for suites that also run on Node.js. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -14,15 +14,15 @@ const READY_MS_MAX = 30_000;
 const STOP_MS_MAX = 30_000;
 const POLL_MS = 10;
 
-/** The program and its first arguments: `sentinel` from source. */
+/** Returns the command and leading arguments that run `sentinel` from source. */
 export function commandLine(runtime) {
   if (runtime === "bun") return [BUN, join(ROOT, "adapters/bun/main.ts")];
   return [DENO, "run", "--config", join(ROOT, "deno.json"), ...DENO_PERMISSIONS, join(ROOT, "adapters/deno/main.ts")];
 }
 
 /**
- * Starts it on free ports, in memory or over `dataPath`. `address` is what Kafka clients take; `stop` ends it in order
- * and throws, with what it said on stderr, when it ends badly.
+ * Starts a broker on free ports, in memory or on `dataPath`. `address` is the Kafka bootstrap address. `stop` shuts the
+ * broker down gracefully and throws, with the broker's stderr, if it does not exit cleanly.
  * @param {string} runtime
  * @param {{ dataPath?: string, args?: readonly string[] }} options
  */
@@ -31,7 +31,7 @@ export async function startBroker(runtime, { dataPath, args = [] } = {}) {
   const readyFile = join(directory, "ready.json");
   const [program, ...first] = commandLine(runtime);
   const where = dataPath === undefined ? ["--memory"] : ["--data", dataPath];
-  // A group of tests has all its members at once: nothing to wait for.
+  // Test groups start all their members together, so the initial rebalance delay is unnecessary.
   const own = ["--group-initial-rebalance-delay-ms", "0", "--ready-file", readyFile];
   const flags = ["serve", "--port", "0", "--http-port", "0", ...where, ...own, ...args];
   const child = spawn(program, [...first, ...flags], { stdio: ["ignore", "ignore", "pipe"] });
@@ -58,17 +58,20 @@ export async function startBroker(runtime, { dataPath, args = [] } = {}) {
       const code = await exited;
       clearTimeout(timer);
       rmSync(directory, { recursive: true, force: true });
-      // Deno tells the signal that it has sent, also of a process that has ended with 0 (Deno 2.9.6).
-      const isEnded = code === 0 || ("Deno" in globalThis && code === "SIGTERM");
-      if (!isEnded) throw new Error(`The broker on ${runtime} ended with ${code}: ${errors}`);
+      // Deno reports the signal that it sent even if the process exited with 0 (Deno 2.9.6).
+      const isCleanExit = code === 0 || ("Deno" in globalThis && code === "SIGTERM");
+      if (!isCleanExit) throw new Error(`The broker on ${runtime} exited with ${code}: ${errors}`);
     },
   };
 }
 
-/** The clients' suites run against three nodes. The clients' programs read the same variable. */
+/** Whether the client suites run against a three-node cluster. The client programs read the same variable. */
 export const IS_CLUSTER = process.env.SENTINEL_TEST_NODES === "3";
 
-/** As `startBroker`; for a cluster three of them, below `dataPath`. Clients are given the last one only. */
+/**
+ * Like `startBroker`, but starts three nodes under `dataPath` if `IS_CLUSTER`. Clients bootstrap from the last node
+ * only.
+ */
 export async function startNodes(runtime, { dataPath, args = [] } = {}) {
   if (!IS_CLUSTER) return await startBroker(runtime, { dataPath, args });
   const ports = await freePorts(3);
@@ -84,38 +87,38 @@ export async function startNodes(runtime, { dataPath, args = [] } = {}) {
   return { ...nodes.at(-1), stop: () => Promise.all(nodes.map((node) => node.stop())) };
 }
 
-/** Each with its peer port. */
+/** Returns `count` free ports whose peer ports are also free. */
 async function freePorts(count) {
-  const held = [];
-  const hold = (port) => {
+  const reserved = [];
+  const reserve = (port) => {
     const server = createServer().listen(port, "127.0.0.1");
-    held.push(server);
+    reserved.push(server);
     return once(server, "listening").then(() => [server.address().port], () => []);
   };
   const ports = [];
-  while (ports.length < count) ports.push(...await hold((await hold(0))[0] - 2));
-  await Promise.all(held.map((server) => new Promise((resolve) => server.close(resolve))));
+  while (ports.length < count) ports.push(...await reserve((await reserve(0))[0] - 2));
+  await Promise.all(reserved.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
 }
 
-/** The keys of the APIs that a broker offers. */
+/** Returns the API keys that a broker supports. */
 export async function apisOf(address) {
   const at = address.lastIndexOf(":");
   const socket = connect(Number(address.slice(at + 1)), address.slice(0, at));
   // Length 10; ApiVersions (18) version 0, correlation id 1, no client id.
   socket.write(Buffer.from("0000000a0012000000000001ffff", "hex"));
-  let answer = Buffer.alloc(0);
-  while (answer.length < 4 || answer.length < 4 + answer.readInt32BE(0)) {
+  let response = Buffer.alloc(0);
+  while (response.length < 4 || response.length < 4 + response.readInt32BE(0)) {
     const [chunk] = await once(socket, "data");
-    answer = Buffer.concat([answer, chunk]);
+    response = Buffer.concat([response, chunk]);
   }
   socket.destroy();
-  return Array.from({ length: answer.readInt32BE(10) }, (_, index) => answer.readInt16BE(14 + index * 6));
+  return Array.from({ length: response.readInt32BE(10) }, (_, index) => response.readInt16BE(14 + index * 6));
 }
 
 /**
- * Another broker in place of ours: `SENTINEL_KAFKA_PEER=HOST:PORT`. A suite is known to be right when it passes against
- * Apache Kafka.
+ * The address of an external broker to test instead of Sentinel: `SENTINEL_KAFKA_PEER=HOST:PORT`. Running a suite
+ * against Apache Kafka validates the suite itself.
  */
 export function peerAddress() {
   return process.env.SENTINEL_KAFKA_PEER ?? null;

@@ -1,25 +1,25 @@
 /**
- * How the program of a client tells what works with a broker: one line a check, the same in every language:
+ * Helpers for client check programs. A program prints one line per check, in the same format in every language:
  *
- *     ok CAPABILITY: WHAT
- *     failed CAPABILITY: WHAT: REASON
- *     none CAPABILITY: WHAT: REASON          not made: the client has no means for it, or the broker does not offer it
+ *     ok CAPABILITY: TITLE
+ *     failed CAPABILITY: TITLE: REASON
+ *     none CAPABILITY: TITLE: REASON          skipped: the client or the broker does not support the feature
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 
-/** A check that has not ended by then never will. */
+/** A check that takes longer than this is considered hung. */
 const CHECK_MS_MAX = 45_000;
 
-/** Runs one check; what it throws is its failure. Resolves to whether it holds. */
+/** Runs one check, which fails if it throws. Resolves to whether it passed. */
 export async function check(capability, what, run) {
   const timer = new AbortController();
-  const late = pause(CHECK_MS_MAX, null, { signal: timer.signal }).then(
-    () => Promise.reject(new Error(`not done after ${CHECK_MS_MAX / 1000} s`)),
+  const timeout = pause(CHECK_MS_MAX, null, { signal: timer.signal }).then(
+    () => Promise.reject(new Error(`timed out after ${CHECK_MS_MAX / 1000} s`)),
     () => null,
   );
   try {
-    await Promise.race([run(), late]);
+    await Promise.race([run(), timeout]);
     console.log(`ok ${capability}: ${what}`);
     return true;
   } catch (error) {
@@ -30,25 +30,25 @@ export async function check(capability, what, run) {
   }
 }
 
-/** A check that is not made. */
-export function cannot(capability, what, reason) {
+/** Reports a skipped check. */
+export function skip(capability, what, reason) {
   console.log(`none ${capability}: ${what}: ${reason}`);
 }
 
-/** One line, with the reasons below it: clients wrap what the broker said. */
+/** Formats an error and its causes as one line, because clients wrap the broker's error. */
 function reasonOf(error) {
   const reasons = [];
   const add = (one) => {
     reasons.push(String(one?.message ?? one));
-    for (const below of one?.errors ?? (one?.cause === undefined ? [] : [one.cause])) add(below);
+    for (const cause of one?.errors ?? (one?.cause === undefined ? [] : [one.cause])) add(cause);
   };
   add(error);
   return [...new Set(reasons)].slice(0, 4).join(" <- ").replace(/\s+/g, " ").slice(0, 600);
 }
 
-export function equal(found, wanted, what = "value") {
-  const [left, right] = [found, wanted].map((value) => JSON.stringify(value, plain));
-  if (left !== right) throw new Error(`${what} is ${left.slice(0, 200)}, not ${right.slice(0, 200)}`);
+export function equal(actual, expected, what = "value") {
+  const [left, right] = [actual, expected].map((value) => JSON.stringify(value, plain));
+  if (left !== right) throw new Error(`${what}: expected ${right.slice(0, 200)}, got ${left.slice(0, 200)}`);
 }
 
 function plain(_key, value) {
@@ -56,25 +56,25 @@ function plain(_key, value) {
   return value;
 }
 
-export function hold(condition, what) {
+export function ensure(condition, what) {
   if (!condition) throw new Error(what);
 }
 
-/** Waits until `isDone` says so; polls, since not every client tells. */
+/** Waits until `isDone` returns true. Polls, because not every client emits events. */
 export async function until(isDone, what, waitMsMax = 30_000) {
   for (const endMs = performance.now() + waitMsMax; performance.now() < endMs;) {
     if (await isDone()) return;
     await pause(20);
   }
-  throw new Error(`after ${waitMsMax / 1000} s not yet: ${typeof what === "function" ? what() : what}`);
+  throw new Error(`timed out after ${waitMsMax / 1000} s waiting for: ${typeof what === "function" ? what() : what}`);
 }
 
-/** A name that no run before has used. */
+/** Returns a name that is unique across runs. */
 export function freshName(what) {
   return `${what}-${process.pid}-${Date.now().toString(36)}`;
 }
 
-/** What a program is given: the broker's address. */
+/** Returns the broker address from the command line. */
 export function bootstrapAddress() {
   const address = process.argv[2];
   if (address === undefined || !/:\d+$/.test(address)) {
@@ -84,18 +84,18 @@ export function bootstrapAddress() {
   return address;
 }
 
-/** Whether the broker offers an API; true where nobody has looked. */
+/** Returns whether the broker supports an API. Assumes that it does if the harness has not listed the APIs. */
 export function offers(apiKey) {
   const apis = process.env.SENTINEL_BROKER_APIS;
   return apis === undefined || apis.split(",").includes(String(apiKey));
 }
 
-/** The heartbeat of the consumer protocol (KIP-848). */
+/** The API key of ConsumerGroupHeartbeat (KIP-848). */
 export const CONSUMER_GROUP_HEARTBEAT = 68;
 
 export const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/** Keys, values and headers of all shapes; `null` is no key, or a tombstone. */
+/** Returns records with edge-case keys and values. A null value is a tombstone. */
 export function recordsOfAllShapes() {
   const utf8 = (text) => Buffer.from(text, "utf8");
   return [
@@ -109,13 +109,13 @@ export function recordsOfAllShapes() {
   ];
 }
 
-/** Key and value as text that shows every byte. */
+/** Returns the key and value in hex, for comparison. */
 export function shapeOf({ key, value }) {
   const text = (bytes) => bytes === null || bytes === undefined ? null : Buffer.from(bytes).toString("hex");
   return [text(key), text(value)];
 }
 
-/** The text of a record in the checks that count records. */
+/** Returns sequentially numbered record values. */
 export function numbered(count, from = 0) {
   return Array.from({ length: count }, (_, index) => `record ${from + index}`);
 }

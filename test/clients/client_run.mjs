@@ -1,4 +1,4 @@
-/** Runs the program of a client and reads the lines that `checks.mjs` describes. */
+/** Runs a client's check program and parses its output, whose format is described in `checks.mjs`. */
 import { spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,17 +9,17 @@ import { apisOf, IS_CLUSTER, peerAddress } from "./broker_process.mjs";
 const RUN_MS_MAX = 240_000;
 const LINE = /^(ok|failed|none) ([a-z ]+): (.*)$/;
 
-/** What the lines of one run said. */
+/** The results of one client's checks. */
 export class ClientRun {
-  /** `{result: "ok" | "failed" | "none", capability, text}`, in the order they came. */
+  /** `{result: "ok" | "failed" | "none", capability, text}`, in the order reported. */
   checks = [];
   #name;
   #version;
   #file;
 
   /**
-   * `name` is what the table calls it; `version`, of the client and what runs it. `file` is for a second suite of the
-   * same client: the table puts them together.
+   * `name` labels the client's row in the compatibility table. `version` covers the client and its runtime. A second
+   * suite for the same client passes a different `file`, and the table merges the results.
    */
   constructor(name, version, file = name) {
     this.#name = name;
@@ -27,7 +27,7 @@ export class ClientRun {
     this.#file = file;
   }
 
-  /** One check of the harness's own, or of a line that a program printed. Prints it too. */
+  /** Records and prints the result of one check, run by either the harness or the client program. */
   add(result, capability, text) {
     this.checks.push({ result, capability, text });
     console.log(`${result === "failed" ? "FAILED" : result.padEnd(6)}  ${this.#name}: ${capability}: ${text}`);
@@ -38,8 +38,8 @@ export class ClientRun {
   }
 
   /**
-   * Runs `command`, whose last argument is the broker's address, to its end. The keys of the APIs that the broker offers
-   * are in `SENTINEL_BROKER_APIS`. The lines that are no checks are shown when it ends badly.
+   * Runs `command` to completion. Its last argument must be the broker address, and `SENTINEL_BROKER_APIS` lists the
+   * API keys that the broker supports. Output other than check results is shown only if the program fails.
    */
   async program(command, args, { env = {}, cwd = ROOT } = {}) {
     const apis = await apisOf(args.at(-1));
@@ -51,7 +51,7 @@ export class ClientRun {
     const timer = setTimeout(() => child.kill("SIGKILL"), RUN_MS_MAX);
     let other = "";
     child.stderr.on("data", (chunk) => other = (other + chunk).slice(-4_000));
-    const ended = new Promise((resolve) => {
+    const exited = new Promise((resolve) => {
       child.on("error", (error) => resolve(error.message));
       child.on("close", (code, signal) => resolve(code ?? signal));
     });
@@ -60,14 +60,17 @@ export class ClientRun {
       if (parts === null) other = `${other}${line}\n`.slice(-4_000);
       else this.add(parts[1], parts[2], parts[3]);
     }
-    const code = await ended;
+    const code = await exited;
     clearTimeout(timer);
     if (code !== 0) {
-      this.add("failed", "the program", `ended with ${code}: ${other.trim().replace(/\s*\n\s*/g, " | ")}`);
+      this.add("failed", "the program", `exited with ${code}: ${other.trim().replace(/\s*\n\s*/g, " | ")}`);
     }
   }
 
-  /** Keeps the result for `npm run test:interop -- --table`; runs against another broker or a cluster do not count there. */
+  /**
+   * Saves the results for `npm run test:interop -- --table`. Runs against an external broker or a cluster are not
+   * saved.
+   */
   save() {
     if (peerAddress() !== null || IS_CLUSTER) return;
     const directory = join(ROOT, ".interop", "clients");

@@ -1,7 +1,7 @@
 /**
- * One kafkajs member of a group: `node test/clients/group_member.mjs HOST:PORT TOPIC GROUP`. It assigns by Kafka's
- * `range`, as Java's and librdkafka's consumers do unless they are told otherwise, and as native members do. A line a
- * record, `PARTITION OFFSET VALUE`; SIGTERM: it commits and leaves.
+ * A kafkajs consumer group member: `node test/clients/group_member.mjs HOST:PORT TOPIC GROUP`. It uses Kafka's `range`
+ * assignor, like native members and, by default, the Java and librdkafka consumers. Prints `PARTITION OFFSET VALUE` for
+ * each record. On SIGTERM it commits and leaves the group.
  */
 import kafkajs from "kafkajs";
 import process from "node:process";
@@ -9,7 +9,10 @@ import process from "node:process";
 const { AssignerProtocol, Kafka, logLevel } = kafkajs;
 const [address, topic, groupId] = process.argv.slice(2);
 
-/** Kafka's RangeAssignor: sorted members get neighbouring partitions, the first of them one more each. */
+/**
+ * Kafka's RangeAssignor: members, sorted by id, get contiguous ranges, and the first members each get one of the
+ * remaining partitions.
+ */
 const range = ({ cluster }) => ({
   name: "range",
   version: 0,

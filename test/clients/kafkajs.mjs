@@ -1,26 +1,29 @@
-/** kafkajs against a broker: `node test/clients/kafkajs.mjs HOST:PORT`. */
+/** Runs the kafkajs checks against a broker: `node test/clients/kafkajs.mjs HOST:PORT`. */
 import { lz4Compress, lz4Decompress, snappyCompress, snappyDecompress } from "@platformatic/wasm-utils";
 import kafkajs from "kafkajs";
 import process from "node:process";
 import zlib from "node:zlib";
 import {
   bootstrapAddress,
-  cannot,
   check,
   CODECS,
+  ensure,
   equal,
   freshName,
-  hold,
   numbered,
   recordsOfAllShapes,
   shapeOf,
+  skip,
   until,
 } from "./checks.mjs";
 
 const { CompressionCodecs, CompressionTypes, ConfigResourceTypes, Kafka, logLevel, Partitioners } = kafkajs;
 
 const CODEC_TYPES = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
-/** Java's framing of snappy, which kafkajs's plug-ins write: magic, version 1, compatible with 1, then blocks. */
+/**
+ * The Xerial snappy framing that Java and the kafkajs plug-ins write: magic, version 1, compatible version 1, then
+ * blocks.
+ */
 const XERIAL_HEADER = Buffer.from("82534e41505059000000000100000001", "hex");
 
 function toXerial(bytes) {
@@ -61,7 +64,7 @@ const admin = kafka.admin();
 
 async function createTopic(name, numPartitions = 1, configEntries = []) {
   const topic = freshName(`kafkajs-${name}`);
-  hold(await admin.createTopics({ topics: [{ topic, numPartitions, configEntries }] }), "the topic is not created");
+  ensure(await admin.createTopics({ topics: [{ topic, numPartitions, configEntries }] }), "the topic was not created");
   return topic;
 }
 
@@ -85,20 +88,20 @@ function groupMember(groupId) {
   });
 }
 
-/** Starts a member of a group that hands each message to `take`. */
-async function consume(groupId, topic, take, options = {}) {
+/** Starts a group member that passes each message to `onMessage`. */
+async function consume(groupId, topic, onMessage, options = {}) {
   const consumer = groupMember(groupId);
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({
     autoCommitInterval: 200,
     ...options,
-    eachMessage: async ({ partition, message }) => take(message, partition),
+    eachMessage: async ({ partition, message }) => onMessage(message, partition),
   });
   return consumer;
 }
 
-/** All `count` messages of a topic, read by a new group. */
+/** Reads all `count` messages of a topic with a new consumer group. */
 async function readAll(topic, count) {
   const messages = [];
   const consumer = await consume(
@@ -116,13 +119,13 @@ async function readAll(topic, count) {
 }
 
 async function produceChecks() {
-  await check("produce", "keys and values of all shapes, acks all", async () => {
+  await check("produce", "edge-case keys and values with acks=all", async () => {
     const topic = await createTopic("shapes");
     const records = recordsOfAllShapes();
     const [result] = await withProducer({}, (producer) => producer.send({ topic, acks: -1, messages: records }));
     equal([result.errorCode, result.baseOffset], [0, "0"], "error and base offset");
     const read = await readAll(topic, records.length);
-    equal(read.map(shapeOf), records.map(shapeOf), "what is read");
+    equal(read.map(shapeOf), records.map(shapeOf), "consumed records");
     equal(read.map(({ offset }) => offset), records.map((_, index) => String(index)), "offsets");
   });
   for (const acks of [1, 0]) {
@@ -134,7 +137,7 @@ async function produceChecks() {
       equal((await readAll(topic, 20)).map(({ value }) => String(value)), numbered(20));
     });
   }
-  await check("produce", "a topic that the producer creates", async () => {
+  await check("produce", "topic auto-creation", async () => {
     const topic = freshName("kafkajs-created-by-producing");
     await withProducer(
       { allowAutoTopicCreation: true },
@@ -142,7 +145,7 @@ async function produceChecks() {
     );
     equal((await readAll(topic, 1)).length, 1);
   });
-  await check("headers", "several, of one name, empty and binary", async () => {
+  await check("headers", "multiple, duplicate, empty and binary headers", async () => {
     const topic = await createTopic("headers");
     const headers = { plain: "text", "имя": Buffer.from([0, 255]), twice: ["one", "two"], empty: "" };
     await withProducer(
@@ -160,7 +163,7 @@ async function produceChecks() {
 async function codecChecks() {
   for (const codec of CODECS) {
     if (codec === "zstd" && typeof zlib.zstdCompressSync !== "function") {
-      cannot("codecs", codec, `no zstd in the zlib of ${process.versions.node}`);
+      skip("codecs", codec, `no zstd in the zlib of ${process.versions.node}`);
       continue;
     }
     await check("codecs", codec, async () => {
@@ -174,31 +177,35 @@ async function codecChecks() {
 }
 
 async function timeChecks() {
-  await check("offsets by time", "the first offset at or after a time; none after the last", async () => {
-    const topic = await createTopic("times");
-    const startMs = Date.now() - 100_000;
-    await withProducer({}, async (producer) => {
-      for (let index = 0; index < 10; index++) {
-        const messages = [{ value: `${index}`, timestamp: String(startMs + index * 1_000) }];
-        await producer.send({ topic, messages });
-      }
-    });
-    const at = async (ms) => (await admin.fetchTopicOffsetsByTimestamp(topic, ms))[0].offset;
-    equal([await at(startMs - 1), await at(startMs), await at(startMs + 3_500), await at(startMs + 9_000)], [
-      "0",
-      "0",
-      "4",
-      "9",
-    ]);
-    // Kafka answers −1 and kafkajs puts the end in its place.
-    equal(await at(startMs + 9_001), "10", "after the last");
-    const [{ low, high }] = await admin.fetchTopicOffsets(topic);
-    equal([low, high], ["0", "10"], "start and end");
-  });
+  await check(
+    "offsets by time",
+    "returns the first offset at or after a timestamp, and none after the last record",
+    async () => {
+      const topic = await createTopic("times");
+      const startMs = Date.now() - 100_000;
+      await withProducer({}, async (producer) => {
+        for (let index = 0; index < 10; index++) {
+          const messages = [{ value: `${index}`, timestamp: String(startMs + index * 1_000) }];
+          await producer.send({ topic, messages });
+        }
+      });
+      const at = async (ms) => (await admin.fetchTopicOffsetsByTimestamp(topic, ms))[0].offset;
+      equal([await at(startMs - 1), await at(startMs), await at(startMs + 3_500), await at(startMs + 9_000)], [
+        "0",
+        "0",
+        "4",
+        "9",
+      ]);
+      // Kafka returns −1, which kafkajs replaces with the end offset.
+      equal(await at(startMs + 9_001), "10", "offset after the last timestamp");
+      const [{ low, high }] = await admin.fetchTopicOffsets(topic);
+      equal([low, high], ["0", "10"], "start and end offsets");
+    },
+  );
 }
 
 async function idempotentChecks() {
-  await check("idempotent", "300 sends, each record once and in order", async () => {
+  await check("idempotent", "300 records are stored exactly once and in order", async () => {
     const topic = await createTopic("idempotent", 2);
     await withProducer({ idempotent: true, maxInFlightRequests: 1 }, async (producer) => {
       for (let index = 0; index < 150; index++) {
@@ -215,7 +222,7 @@ async function idempotentChecks() {
 }
 
 async function groupChecks() {
-  await check("group", "commits are kept: the next member goes on after them", async () => {
+  await check("group", "a new member resumes from the committed offsets", async () => {
     const topic = await createTopic("group", 3);
     const groupId = freshName("kafkajs-group");
     const send = (from) =>
@@ -233,7 +240,7 @@ async function groupChecks() {
     const other = await consume(groupId, topic, ({ value }) => second.push(String(value)));
     await until(() => second.length >= 30, () => `${second.length} of 30`);
     await other.disconnect();
-    equal(second.sort(), numbered(30, 30).sort(), "what the second member is given");
+    equal(second.sort(), numbered(30, 30).sort(), "records consumed by the second member");
     const committed = await admin.fetchOffsets({ groupId, topics: [topic] });
     equal(
       committed[0].partitions.reduce((sum, { offset }) => sum + Number(offset), 0),
@@ -241,37 +248,37 @@ async function groupChecks() {
       "the sum of committed offsets",
     );
   });
-  await check("group", "list, describe, seek a group, delete", async () => {
+  await check("group", "list, describe, reset offsets, delete", async () => {
     const topic = await createTopic("group-admin");
     const groupId = freshName("kafkajs-group-admin");
     await withProducer({}, (producer) => producer.send({ topic, messages: numbered(5).map((value) => ({ value })) }));
     const seen = [];
     const member = await consume(groupId, topic, ({ value }) => seen.push(String(value)));
     await until(() => seen.length === 5, "5 records");
-    hold((await admin.listGroups()).groups.some((group) => group.groupId === groupId), "the group is not listed");
+    ensure((await admin.listGroups()).groups.some((group) => group.groupId === groupId), "the group is not listed");
     const described = (await admin.describeGroups([groupId])).groups[0];
     equal([described.state, described.members.length, described.protocolType], ["Stable", 1, "consumer"], "the group");
     await member.disconnect();
-    equal((await admin.describeGroups([groupId])).groups[0].state, "Empty", "the state without members");
+    equal((await admin.describeGroups([groupId])).groups[0].state, "Empty", "state of the empty group");
     await admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: "2" }] });
     const again = [];
     const next = await consume(groupId, topic, ({ value }) => again.push(String(value)));
     await until(() => again.length >= 3, "3 records");
     await next.disconnect();
-    equal(again, numbered(3, 2), "what is read after the seek");
+    equal(again, numbered(3, 2), "records consumed after the offset reset");
     await admin.deleteGroups([groupId]);
-    hold(!(await admin.listGroups()).groups.some((group) => group.groupId === groupId), "the group is still listed");
+    ensure(!(await admin.listGroups()).groups.some((group) => group.groupId === groupId), "the group is still listed");
   });
 }
 
 async function rebalanceChecks() {
-  await check("rebalance", "members come and go while a producer writes: no record is missed", async () => {
+  await check("rebalance", "no record is missed while members join and leave during produce", async () => {
     const topic = await createTopic("rebalance", 6);
     const groupId = freshName("kafkajs-rebalance");
     const count = 600;
     const seen = new Set();
-    const take = ({ value }) => seen.add(String(value));
-    const members = [await consume(groupId, topic, take)];
+    const onMessage = ({ value }) => seen.add(String(value));
+    const members = [await consume(groupId, topic, onMessage)];
     let sent = 0;
     const writing = withProducer({}, async (producer) => {
       for (; sent < count; sent += 5) {
@@ -279,16 +286,16 @@ async function rebalanceChecks() {
         await new Promise((resolve) => setTimeout(resolve, 10));
       }
     });
-    const join = async () => members.push(await consume(groupId, topic, take));
-    await until(() => seen.size > 50, "the first member reads");
+    const join = async () => members.push(await consume(groupId, topic, onMessage));
+    await until(() => seen.size > 50, "the first member consumes");
     await join();
-    await until(() => sent > 250, "half is sent");
+    await until(() => sent > 250, "half of the records are sent");
     await members[0].disconnect();
     await join();
     await writing;
     await until(() => seen.size === count, () => `${seen.size} of ${count} records`);
     const { state, members: described } = (await admin.describeGroups([groupId])).groups[0];
-    hold(state !== "Dead" && described.length === 2, `the group is ${state} with ${described.length} members`);
+    ensure(state !== "Dead" && described.length === 2, `the group is ${state} with ${described.length} members`);
     await Promise.all(members.slice(1).map((member) => member.disconnect()));
     const [{ partitions }] = await admin.fetchOffsets({ groupId, topics: [topic] });
     equal(partitions.reduce((sum, { offset }) => sum + Number(offset), 0), count, "the sum of committed offsets");
@@ -296,9 +303,9 @@ async function rebalanceChecks() {
 }
 
 async function adminChecks() {
-  await check("admin", "topics: create, refuse a second, list, describe, grow, delete", async () => {
+  await check("admin", "topics: create, reject a duplicate, list, describe, add partitions, delete", async () => {
     const topic = await createTopic("admin", 2, [{ name: "retention.ms", value: "123456" }]);
-    equal(await admin.createTopics({ topics: [{ topic }] }), false, "created again");
+    equal(await admin.createTopics({ topics: [{ topic }] }), false, "result of creating a duplicate topic");
     await until(async () => (await admin.listTopics()).includes(topic), "the topic is listed");
     await admin.createPartitions({ topicPartitions: [{ topic, count: 5 }] });
     const leaders = async () => {
@@ -307,9 +314,9 @@ async function adminChecks() {
     };
     await until(async () => await leaders() === 5, "five partitions have a leader");
     await admin.deleteTopics({ topics: [topic] });
-    await until(async () => !(await admin.listTopics()).includes(topic), "the topic is gone");
+    await until(async () => !(await admin.listTopics()).includes(topic), "the topic is deleted");
   });
-  await check("admin", "settings: describe and alter", async () => {
+  await check("admin", "configs: describe and alter", async () => {
     const topic = await createTopic("config", 1, [{ name: "retention.ms", value: "123456" }]);
     const resource = { type: ConfigResourceTypes.TOPIC, name: topic };
     const read = async () => {
@@ -321,25 +328,25 @@ async function adminChecks() {
     };
     await until(
       async () => (await read().catch(() => ({})))["retention.ms"] === "123456",
-      "the topic's own value is there",
+      "the topic's config override is visible",
     );
     await admin.alterConfigs({
       validateOnly: false,
       resources: [{ ...resource, configEntries: [{ name: "retention.ms", value: "654321" }] }],
     });
-    await until(async () => (await read())["retention.ms"] === "654321", "the new value is there");
+    await until(async () => (await read())["retention.ms"] === "654321", "the new value is visible");
     equal((await read())["cleanup.policy"], "delete");
   });
   await check("admin", "delete records, describe the cluster", async () => {
     const topic = await createTopic("trim");
     await withProducer({}, (producer) => producer.send({ topic, messages: numbered(10).map((value) => ({ value })) }));
-    // kafkajs knows a topic's leaders only once it has been asked for its offsets.
+    // kafkajs only learns a topic's leaders after it has fetched the topic's offsets.
     await admin.fetchTopicOffsets(topic);
     await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: "4" }] });
     const [{ low, high }] = await admin.fetchTopicOffsets(topic);
-    equal([low, high], ["4", "10"], "start and end");
+    equal([low, high], ["4", "10"], "start and end offsets");
     const { brokers, controller, clusterId } = await admin.describeCluster();
-    hold(
+    ensure(
       brokers.some(({ nodeId }) => nodeId === controller) && clusterId.length > 0,
       "no controller among the brokers",
     );
@@ -355,5 +362,5 @@ await groupChecks();
 await rebalanceChecks();
 await adminChecks();
 await admin.disconnect();
-// A consumer that a failed check left behind must not keep the program.
+// Exit explicitly, because a consumer leaked by a failed check would keep the process alive.
 process.exit(0);

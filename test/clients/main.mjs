@@ -1,9 +1,9 @@
 /**
- * The Kafka clients of the JavaScript world against this broker, on both of its runtimes: kafkajs and @platformatic/kafka,
- * run by Node.js, where they live, and by Bun; once more with topics in the node's tree. Part of `npm run test:deep`; ends with
- * `N passed, N failed`.
+ * Verifies that the JavaScript Kafka clients (kafkajs and @platformatic/kafka) work with the broker on both of its
+ * runtimes. The clients run on Node.js and on Bun, and once more against the LSM storage engine. Part of `npm run
+ * test:deep`. The last line of output is `N passed, N failed`.
  *
- * `SENTINEL_KAFKA_PEER=HOST:PORT node test/clients/main.mjs` runs the same against another broker.
+ * `SENTINEL_KAFKA_PEER=HOST:PORT node test/clients/main.mjs` runs the same checks against an external broker.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -19,21 +19,21 @@ function versionOf(packageName) {
   return JSON.parse(readFileSync(join(ROOT, "node_modules", packageName, "package.json"), "utf8")).version;
 }
 
-/** Each broker is used by both clients at once: they have topics and groups of their own. */
-async function runClients(address, command, runtime, isInTree = false) {
+/** Runs both clients concurrently against one broker. Each uses its own topics and groups. */
+async function runClients(address, command, runtime, usesLsm = false) {
   const runs = Object.entries(CLIENTS).map(async ([file, packageName]) => {
-    const where = `${runtime.split(" ")[0]}${isInTree ? ", topics in the tree" : ""}`;
+    const where = `${runtime.split(" ")[0]}${usesLsm ? ", LSM engine" : ""}`;
     const run = new ClientRun(`${packageName} on ${where}`, `${versionOf(packageName)}, ${runtime}`);
     await run.program(command, [join(ROOT, `test/clients/${file}.mjs`), address]);
-    if (!isInTree) run.save();
+    if (!usesLsm) run.save();
     return run;
   });
   return await Promise.all(runs);
 }
 
-async function runAgainstOwn(brokerRuntime, command, runtime, isInTree = false) {
-  const broker = await startNodes(brokerRuntime, { args: isInTree ? ["--storage-engine", "lsm"] : [] });
-  const runs = await runClients(broker.address, command, runtime, isInTree);
+async function runAgainstOwn(brokerRuntime, command, runtime, usesLsm = false) {
+  const broker = await startNodes(brokerRuntime, { args: usesLsm ? ["--storage-engine", "lsm"] : [] });
+  const runs = await runClients(broker.address, command, runtime, usesLsm);
   try {
     await broker.stop();
   } catch (error) {

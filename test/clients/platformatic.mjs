@@ -1,4 +1,4 @@
-/** @platformatic/kafka against a broker: `node test/clients/platformatic.mjs HOST:PORT`. */
+/** Runs the @platformatic/kafka checks against a broker: `node test/clients/platformatic.mjs HOST:PORT`. */
 import "./with_resolvers.mjs";
 import {
   Admin,
@@ -11,17 +11,17 @@ import process from "node:process";
 import zlib from "node:zlib";
 import {
   bootstrapAddress,
-  cannot,
   check,
   CODECS,
   CONSUMER_GROUP_HEARTBEAT,
+  ensure,
   equal,
   freshName,
-  hold,
   numbered,
   offers,
   recordsOfAllShapes,
   shapeOf,
+  skip,
   until,
 } from "./checks.mjs";
 
@@ -32,10 +32,12 @@ async function createTopic(name, partitions = 1, configs = []) {
   const topic = freshName(`platformatic-${name}`);
   const [created] = await admin.createTopics({ topics: [topic], partitions, replicas: 1, configs });
   equal([created.name, created.partitions], [topic, partitions], "the created topic");
-  // Kafka's brokers learn of a topic after the answer, and a send that is refused for one partition is repeated for all.
-  const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1n }));
-  const isLed = () => admin.listOffsets({ topics: [{ name: topic, partitions: asked }] }).then(() => true, () => false);
-  await until(isLed, "every partition has a leader");
+  // Wait for the leaders: Kafka's brokers learn of a topic only after the CreateTopics response, and this client
+  // retries a send for all partitions if one partition rejects it.
+  const requested = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1n }));
+  const hasLeaders = () =>
+    admin.listOffsets({ topics: [{ name: topic, partitions: requested }] }).then(() => true, () => false);
+  await until(hasLeaders, "every partition has a leader");
   return topic;
 }
 
@@ -50,7 +52,7 @@ async function withProducer(options, use) {
 
 const bytes = (text) => Buffer.from(text, "utf8");
 
-/** Messages with the numbered values, keyed so that they spread over the partitions. */
+/** Returns messages with numbered values, keyed so that they spread across the partitions. */
 function numberedMessages(topic, count, from = 0) {
   return numbered(count, from).map((value) => ({ topic, key: bytes(value), value: bytes(value) }));
 }
@@ -58,23 +60,23 @@ function numberedMessages(topic, count, from = 0) {
 const CLASSIC = { sessionTimeout: 10_000, rebalanceTimeout: 10_000, heartbeatInterval: 200 };
 const PROTOCOLS = { classic: CLASSIC, consumer: { groupProtocol: "consumer" } };
 
-/** Starts a member of a group that hands each message to `take`. */
-async function consume(groupId, topic, take, protocol = CLASSIC) {
+/** Starts a group member that passes each message to `onMessage`. */
+async function consume(groupId, topic, onMessage, protocol = CLASSIC) {
   const consumer = new Consumer({ ...base, groupId, maxWaitTime: 100, autocommit: false, ...protocol });
   const stream = await consumer.consume({ topics: [topic], mode: "committed", fallbackMode: "earliest" });
   const last = new Map();
   stream.on("data", (message) => {
     last.set(message.partition, message);
-    take(message);
+    onMessage(message);
   });
-  // A close while a fetch is on its way ends the stream with an error that says just this.
+  // Closing with a fetch in flight fails the stream with an error that only reports the close.
   stream.on("error", () => {});
   return {
     async commitAll() {
       for (const message of last.values()) await message.commit();
     },
     async leave() {
-      // So does a close while the member joins again.
+      // Closing while the member is rejoining emits such an error too.
       consumer.on("error", () => {});
       await stream.close();
       await consumer.close(true);
@@ -95,9 +97,9 @@ async function readAll(topic, count) {
 }
 
 async function produceChecks() {
-  await check("produce", "keys and values of all shapes, acks all", async () => {
+  await check("produce", "edge-case keys and values with acks=all", async () => {
     const topic = await createTopic("shapes");
-    // This client has no way to write an empty key or value: it takes them for none.
+    // This client cannot write an empty key or value: it sends null instead.
     const records = recordsOfAllShapes().filter(({ key }) => key === null || key.length > 0);
     const messages = records.map(({ key, value }) => ({
       topic,
@@ -127,7 +129,7 @@ async function produceChecks() {
       equal((await readAll(topic, 20)).map(({ value }) => String(value)), numbered(20));
     });
   }
-  await check("produce", "a topic that the producer creates", async () => {
+  await check("produce", "topic auto-creation", async () => {
     const topic = freshName("platformatic-created-by-producing");
     await withProducer(
       { autocreateTopics: true },
@@ -135,7 +137,7 @@ async function produceChecks() {
     );
     equal((await readAll(topic, 1)).length, 1);
   });
-  await check("headers", "several, empty and binary", async () => {
+  await check("headers", "multiple, empty and binary headers", async () => {
     const topic = await createTopic("headers");
     const headers = new Map([["plain", "text"], ["имя", "значение"], ["binary", "\u0000\u00ff"], ["empty", ""]]
       .map(([name, value]) => [bytes(name), bytes(value)]));
@@ -154,7 +156,7 @@ async function produceChecks() {
 async function codecChecks() {
   for (const compression of CODECS) {
     if (compression === "zstd" && typeof zlib.zstdCompressSync !== "function") {
-      cannot("codecs", compression, `no zstd in the zlib of ${process.versions.node}`);
+      skip("codecs", compression, `no zstd in the zlib of ${process.versions.node}`);
       continue;
     }
     await check("codecs", compression, async () => {
@@ -168,42 +170,46 @@ async function codecChecks() {
 }
 
 async function timeChecks() {
-  await check("offsets by time", "the first offset at or after a time; none after the last", async () => {
-    const topic = await createTopic("times");
-    const startMs = Date.now() - 100_000;
-    await withProducer({}, async (producer) => {
-      for (let index = 0; index < 10; index++) {
-        const timestamp = BigInt(startMs + index * 1_000);
-        await producer.send({ messages: [{ topic, value: bytes(`${index}`), timestamp }] });
-      }
-    });
-    const at = async (ms) => {
-      const topics = [{ name: topic, partitions: [{ partitionIndex: 0, timestamp: BigInt(ms) }] }];
-      return (await admin.listOffsets({ topics }))[0].partitions[0].offset;
-    };
-    equal([await at(startMs - 1), await at(startMs), await at(startMs + 3_500), await at(startMs + 9_000)], [
-      0,
-      0,
-      4,
-      9,
-    ]);
-    equal(
-      [await at(startMs + 9_001), await at(-2), await at(-1), await at(-3)],
-      [-1, 0, 10, 9],
-      "after the last, start, end, newest",
-    );
-  });
+  await check(
+    "offsets by time",
+    "returns the first offset at or after a timestamp, and none after the last record",
+    async () => {
+      const topic = await createTopic("times");
+      const startMs = Date.now() - 100_000;
+      await withProducer({}, async (producer) => {
+        for (let index = 0; index < 10; index++) {
+          const timestamp = BigInt(startMs + index * 1_000);
+          await producer.send({ messages: [{ topic, value: bytes(`${index}`), timestamp }] });
+        }
+      });
+      const at = async (ms) => {
+        const topics = [{ name: topic, partitions: [{ partitionIndex: 0, timestamp: BigInt(ms) }] }];
+        return (await admin.listOffsets({ topics }))[0].partitions[0].offset;
+      };
+      equal([await at(startMs - 1), await at(startMs), await at(startMs + 3_500), await at(startMs + 9_000)], [
+        0,
+        0,
+        4,
+        9,
+      ]);
+      equal(
+        [await at(startMs + 9_001), await at(-2), await at(-1), await at(-3)],
+        [-1, 0, 10, 9],
+        "offsets for: after the last timestamp, earliest, latest, max timestamp",
+      );
+    },
+  );
 }
 
 async function idempotentChecks() {
-  await check("idempotent", "300 records, each once and in order", async () => {
+  await check("idempotent", "300 records are stored exactly once and in order", async () => {
     const topic = await createTopic("idempotent", 2);
     await withProducer({ idempotent: true }, async (producer) => {
       for (let index = 0; index < 150; index++) {
         const value = bytes(`record ${index}`);
         await producer.send({ messages: [{ topic, partition: 0, value }, { topic, partition: 1, value }], acks: -1 });
       }
-      hold(producer.producerId >= 0n, `the producer's id is ${producer.producerId}`);
+      ensure(producer.producerId >= 0n, `the producer's id is ${producer.producerId}`);
     });
     const read = await readAll(topic, 300);
     for (const wanted of [0, 1]) {
@@ -213,7 +219,7 @@ async function idempotentChecks() {
   });
 }
 
-/** The sum over the partitions of what a group has committed. */
+/** Returns the sum of a group's committed offsets over a topic's partitions. */
 async function committedSum(groupId, topic) {
   const [{ topics }] = await admin.listConsumerGroupOffsets({ groups: [groupId] });
   const partitions = topics.find(({ name }) => name === topic)?.partitions ?? [];
@@ -223,10 +229,10 @@ async function committedSum(groupId, topic) {
 async function groupChecks() {
   for (const [name, protocol] of Object.entries(PROTOCOLS)) {
     if (name === "consumer" && !offers(CONSUMER_GROUP_HEARTBEAT)) {
-      cannot("group", "consumer protocol", "the broker does not offer it");
+      skip("group", "consumer protocol", "the broker does not offer it");
       continue;
     }
-    await check("group", `${name} protocol: commits are kept, the next member goes on after them`, async () => {
+    await check("group", `${name} protocol: a new member resumes from the committed offsets`, async () => {
       const topic = await createTopic("group", 3);
       const groupId = freshName("platformatic-group");
       for (const from of [0, 30]) {
@@ -237,18 +243,18 @@ async function groupChecks() {
         await member.commitAll();
         equal(await committedSum(groupId, topic), from + 30, "the sum of committed offsets");
         await member.leave();
-        equal(seen.sort(), numbered(30, from).sort(), "what the member is given");
+        equal(seen.sort(), numbered(30, from).sort(), "records consumed by the member");
       }
     });
   }
-  await check("group", "list, describe, seek a group, delete", async () => {
+  await check("group", "list, describe, reset offsets, delete", async () => {
     const topic = await createTopic("group-admin");
     const groupId = freshName("platformatic-group-admin");
     await withProducer({}, (producer) => producer.send({ messages: numberedMessages(topic, 5) }));
     const seen = [];
     const member = await consume(groupId, topic, ({ value }) => seen.push(String(value)));
     await until(() => seen.length === 5, "5 records");
-    hold((await admin.listGroups()).has(groupId), "the group is not listed");
+    ensure((await admin.listGroups()).has(groupId), "the group is not listed");
     const described = (await admin.describeGroups({ groups: [groupId] })).get(groupId);
     equal([described.state, described.members.size, described.protocolType], ["Stable", 1, "consumer"], "the group");
     await member.commitAll();
@@ -262,20 +268,20 @@ async function groupChecks() {
     const next = await consume(groupId, topic, ({ value }) => again.push(String(value)));
     await until(() => again.length >= 3, "3 records");
     await next.leave();
-    equal(again, numbered(3, 2), "what is read after the seek");
+    equal(again, numbered(3, 2), "records consumed after the offset reset");
     await admin.deleteGroups({ groups: [groupId] });
-    hold(!(await admin.listGroups()).has(groupId), "the group is still listed");
+    ensure(!(await admin.listGroups()).has(groupId), "the group is still listed");
   });
 }
 
 async function rebalanceChecks() {
-  await check("rebalance", "members come and go while a producer writes: no record is missed", async () => {
+  await check("rebalance", "no record is missed while members join and leave during produce", async () => {
     const topic = await createTopic("rebalance", 6);
     const groupId = freshName("platformatic-rebalance");
     const count = 600;
     const seen = new Set();
-    const take = ({ value }) => seen.add(String(value));
-    const members = [await consume(groupId, topic, take)];
+    const onMessage = ({ value }) => seen.add(String(value));
+    const members = [await consume(groupId, topic, onMessage)];
     let sent = 0;
     const writing = withProducer({}, async (producer) => {
       for (; sent < count; sent += 5) {
@@ -283,12 +289,12 @@ async function rebalanceChecks() {
         await new Promise((resolve) => setTimeout(resolve, 10));
       }
     });
-    await until(() => seen.size > 50, "the first member reads");
-    members.push(await consume(groupId, topic, take));
-    await until(() => sent > 250, "half is sent");
+    await until(() => seen.size > 50, "the first member consumes");
+    members.push(await consume(groupId, topic, onMessage));
+    await until(() => sent > 250, "half of the records are sent");
     await members[0].commitAll();
     await members[0].leave();
-    members.push(await consume(groupId, topic, take));
+    members.push(await consume(groupId, topic, onMessage));
     await writing;
     await until(() => seen.size === count, () => `${seen.size} of ${count} records`);
     const described = (await admin.describeGroups({ groups: [groupId] })).get(groupId);
@@ -298,10 +304,13 @@ async function rebalanceChecks() {
 }
 
 async function adminChecks() {
-  await check("admin", "topics: create, refuse a second, list, grow, delete", async () => {
+  await check("admin", "topics: create, reject a duplicate, list, add partitions, delete", async () => {
     const topic = await createTopic("admin", 2, [{ name: "retention.ms", value: "123456" }]);
-    const refused = await admin.createTopics({ topics: [topic] }).then(() => null, (error) => error);
-    hold(/already exists/.test(JSON.stringify(refused?.errors?.map(String)) + deepMessages(refused)), "created again");
+    const rejection = await admin.createTopics({ topics: [topic] }).then(() => null, (error) => error);
+    ensure(
+      /already exists/.test(JSON.stringify(rejection?.errors?.map(String)) + deepMessages(rejection)),
+      "the duplicate topic was not rejected",
+    );
     await until(async () => (await admin.listTopics()).includes(topic), "the topic is listed");
     await admin.createPartitions({ topics: [{ name: topic, count: 5, assignments: null }] });
     const leaders = async () => {
@@ -310,9 +319,9 @@ async function adminChecks() {
     };
     await until(async () => await leaders() === 5, "five partitions have a leader");
     await admin.deleteTopics({ topics: [topic] });
-    await until(async () => !(await admin.listTopics()).includes(topic), "the topic is gone");
+    await until(async () => !(await admin.listTopics()).includes(topic), "the topic is deleted");
   });
-  await check("admin", "settings: describe and alter", async () => {
+  await check("admin", "configs: describe and alter", async () => {
     const topic = await createTopic("config", 1, [{ name: "retention.ms", value: "123456" }]);
     const resource = { resourceType: ConfigResourceTypes.TOPIC, resourceName: topic };
     const read = async () => {
@@ -321,7 +330,7 @@ async function adminChecks() {
     };
     await until(
       async () => (await read().catch(() => ({})))["retention.ms"] === "123456",
-      "the topic's own value is there",
+      "the topic's config override is visible",
     );
     await admin.incrementalAlterConfigs({
       resources: [{
@@ -329,7 +338,7 @@ async function adminChecks() {
         configs: [{ name: "retention.ms", configOperation: IncrementalAlterConfigOperationTypes.SET, value: "654321" }],
       }],
     });
-    await until(async () => (await read())["retention.ms"] === "654321", "the new value is there");
+    await until(async () => (await read())["retention.ms"] === "654321", "the new value is visible");
     equal((await read())["cleanup.policy"], "delete");
   });
   await check("admin", "delete records, log directories", async () => {
@@ -338,10 +347,10 @@ async function adminChecks() {
     const [{ partitions }] = await admin.deleteRecords({
       topics: [{ name: topic, partitions: [{ partition: 0, offset: 4n }] }],
     });
-    equal(partitions.map(({ lowWatermark }) => lowWatermark), [4], "the start");
+    equal(partitions.map(({ lowWatermark }) => lowWatermark), [4], "log start offset");
     const nodes = await admin.describeLogDirs({ topics: [{ name: topic, partitions: [0] }] });
     const replicas = nodes.flatMap(({ results }) => results[0].topics).flatMap(({ partitions }) => partitions);
-    equal(replicas.map(({ partitionSize }) => partitionSize > 0n), [true], "replicas with a size");
+    equal(replicas.map(({ partitionSize }) => partitionSize > 0n), [true], "replicas with a non-zero size");
   });
 }
 

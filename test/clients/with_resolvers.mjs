@@ -1,4 +1,4 @@
-/** Node.js 20 has no Promise.withResolvers, which @platformatic/kafka calls; all else that it needs is there. */
+/** Polyfills `Promise.withResolvers`, the only API used by @platformatic/kafka that Node.js 20 lacks. */
 Promise.withResolvers ??= function () {
   let resolve;
   let reject;

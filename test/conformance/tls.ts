@@ -55,20 +55,20 @@ function sendRaw(port: number, bytes: string | Uint8Array): Promise<string> {
 
 export function describeTls(name: string, { network, tls }: { network: Network; tls: Tls }): void {
   test(`${name}: a TLS connection reports the client certificate's name only if one was required`, async () => {
-    const mutualIdentity = tls.serverIdentity(serverFiles({ asks: true }));
+    const mutualIdentity = tls.serverIdentity(serverFiles({ mutual: true }));
     await using mutual = await greeter(network, () => mutualIdentity);
-    assert.equal(await greet(network, mutual.listener, clientTls({ brings: "client" })), "hello");
+    assert.equal(await greet(network, mutual.listener, clientTls({ presents: "client" })), "hello");
     assert.deepEqual(mutual.greeted[0]?.tls, { certificateName: CLIENT_NAME });
     const open = tls.serverIdentity(serverFiles());
     await using serverOnly = await greeter(network, () => open);
-    assert.equal(await greet(network, serverOnly.listener, clientTls({ brings: "client" })), "hello");
+    assert.equal(await greet(network, serverOnly.listener, clientTls({ presents: "client" })), "hello");
     assert.deepEqual(serverOnly.greeted[0]?.tls, { certificateName: null });
   });
 
   test(`${name}: a client with a missing or untrusted certificate is rejected`, async () => {
-    const identity = tls.serverIdentity(serverFiles({ asks: true }));
+    const identity = tls.serverIdentity(serverFiles({ mutual: true }));
     await using mutual = await greeter(network, () => identity);
-    for (const client of [clientTls(), clientTls({ brings: "second-client" })]) {
+    for (const client of [clientTls(), clientTls({ presents: "second-client" })]) {
       assert.match(await greet(network, mutual.listener, client), /^(tls_failed|connection_reset|io|ended)$/);
     }
     assert.deepEqual(mutual.greeted, []);

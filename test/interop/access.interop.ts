@@ -1,6 +1,6 @@
 /**
- * Clients that others have written, each as a user of its own: what an ACL denies must end in the client's own error, and
- * a quota must slow it down without losing or doubling a record.
+ * Verifies ACLs and quotas with third-party clients, each running as a separate user. A denied write must surface as
+ * the client's own authorization error, and a quota must throttle the client without losing or duplicating records.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,16 +17,16 @@ import { CLIENTS, type Prepare, readAll, send } from "./senders.ts";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
 const PASSWORD = "of a client";
-/** Bytes a second. What the window allows at once is ten times as much. */
+/** The quota in bytes per second. The quota window allows a burst of ten times this. */
 const RATE = 100_000;
 const VALUE_BYTES = 2_000;
 const COUNT = 900;
-/** What was sent at last may be a batch above the quota, and no client's is larger. */
+/** The last batch may exceed the quota. No client sends a batch larger than this. */
 const BATCH_BYTES_MAX = 200_000;
 const QUOTA_MS_MIN = ((COUNT * VALUE_BYTES - 10 * RATE - BATCH_BYTES_MAX) / RATE) * 1_000;
 
-function assert(condition: boolean, otherwise: string): void {
-  if (!condition) throw new Error(otherwise);
+function assert(condition: boolean, message: string): void {
+  if (!condition) throw new Error(message);
 }
 
 async function checkClient(
@@ -45,23 +45,23 @@ async function checkClient(
       run.add(isMissing ? "none" : "failed", capability, isMissing ? thrown.message : `${what}: ${thrown}`);
     }
   };
-  await check("ACL denied", "the client says that it is not authorized, and nothing is stored", async () => {
+  await check("ACL denied", "the client reports an authorization error and nothing is stored", async () => {
     const program = prepare(cache);
     await admin.access.setPassword(user, PASSWORD, platform);
-    const said = await send(program(address, "closed", user, PASSWORD), ["no"]);
-    assert(/authoriz|denied/i.test(said ?? ""), said ?? "it has sent the record");
-    assert((await readAll(admin, "closed")).length === 0, "the record is stored");
+    const failure = await send(program(address, "closed", user, PASSWORD), ["no"]);
+    assert(/authoriz|denied/i.test(failure ?? ""), failure ?? "the send succeeded");
+    assert((await readAll(admin, "closed")).length === 0, "the record was stored");
   });
-  await check("quota", `${COUNT} records take their time, and each is stored once`, async () => {
+  await check("quota", `${COUNT} records are throttled and each is stored exactly once`, async () => {
     const program = prepare(cache);
     const topic = `open-${user}`;
     await admin.createTopic(topic, { partitions: 1 });
     const values = Array.from({ length: COUNT }, (_, index) => String(index).padEnd(VALUE_BYTES, "."));
     const startedMs = performance.now();
-    const said = await send(program(address, topic, user, PASSWORD), values);
+    const failure = await send(program(address, topic, user, PASSWORD), values);
     const tookMs = performance.now() - startedMs;
-    assert(said === null, said ?? "");
-    assert(tookMs >= QUOTA_MS_MIN, `it took ${tookMs} ms, and its quota allows no less than ${QUOTA_MS_MIN}`);
+    assert(failure === null, failure ?? "");
+    assert(tookMs >= QUOTA_MS_MIN, `took ${tookMs} ms, but the quota requires at least ${QUOTA_MS_MIN} ms`);
     const stored = await readAll(admin, topic);
     assert(stored.toSorted().join() === values.toSorted().join(), `${stored.length} records are stored`);
   });
@@ -71,7 +71,7 @@ let users = 0;
 const freshUser = (): string => `user-${++users}`;
 
 const platform = currentPlatform();
-const wanted = process.env["SENTINEL_INTEROP_CLIENTS"]?.split(",") ?? Object.keys(CLIENTS);
+const selected = process.env["SENTINEL_INTEROP_CLIENTS"]?.split(",") ?? Object.keys(CLIENTS);
 try {
   const cache = cacheDirectory();
   await using directory = await makeTemporaryDirectory();
@@ -85,14 +85,14 @@ try {
     credentials: { user: "admin", password, platform },
   });
   await admin.createTopic("closed");
-  // The client finds the topic, and is refused when it writes.
+  // The client may describe the topic "closed", but not write to it.
   await admin.access.createAcls([
     aclSchema.parse({ principal: "User:*", operation: "describe", resource: "topic", name: "closed" }),
     aclSchema.parse({ principal: "User:*", operation: "write", resource: "topic", name: "open-", pattern: "prefixed" }),
   ]);
   await admin.access.alterQuotas([{ user: null, limits: { producer_byte_rate: RATE } }]);
-  const runs = wanted.map((name) => ({ name, run: new ClientRun(name, "", `${name} access`) }));
-  // They wait most of the time.
+  const runs = selected.map((name) => ({ name, run: new ClientRun(name, "", `${name} access`) }));
+  // Run the clients concurrently, because they are throttled most of the time.
   await Promise.all(
     runs.map(({ name, run }) => checkClient(run, CLIENTS[name]!, { cache, address: broker.address, admin })),
   );

@@ -1,4 +1,4 @@
-/** aiokafka, the Kafka client for asyncio. */
+/** Verifies compatibility with aiokafka, the Kafka client for asyncio. */
 import { join } from "node:path";
 import { ROOT } from "../../tools/paths.mjs";
 import { CODECS } from "../clients/checks.mjs";

@@ -1,4 +1,4 @@
-/** Drives a headless Chromium through its debugging port; needs a runtime with `WebSocket`, as Bun. */
+/** Drives headless Chromium through its debugging port. Requires a runtime with `WebSocket`, such as Bun. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { CannotRun, install } from "./suite.mjs";
 
 const FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--remote-debugging-port=0"];
-/** A machine that is busy with other work is slow; a page that hangs is told after this. */
+/** The time after which a page is reported as hung. Generous, because a loaded host is slow. */
 const WAIT_MS_MAX = 60_000;
 
-/** The command of the Chromium that the host has. */
+/** Returns the command of the installed Chromium. */
 export function findChromium() {
   for (const name of ["chromium", "chromium-browser", "google-chrome"]) {
     try {
@@ -20,7 +20,7 @@ export function findChromium() {
       if (!(error instanceof CannotRun)) throw error;
     }
   }
-  throw new CannotRun("there is no Chromium; Debian's package is chromium");
+  throw new CannotRun("Chromium is not installed (Debian package: chromium)");
 }
 
 /** Starts a browser with one tab at `url`. */
@@ -29,14 +29,14 @@ export async function openPage(command, url) {
   const browser = spawn(command, [...FLAGS, `--user-data-dir=${profile}`, "about:blank"], {
     stdio: ["ignore", "ignore", "pipe"],
   });
-  const ended = once(browser, "close");
-  let told = "";
-  for await (const piece of browser.stderr) {
-    told += piece;
-    if (/ws:\/\/\S+/.test(told)) break;
+  const exited = once(browser, "close");
+  let stderr = "";
+  for await (const chunk of browser.stderr) {
+    stderr += chunk;
+    if (/ws:\/\/\S+/.test(stderr)) break;
   }
-  const port = /ws:\/\/[^:]+:(\d+)/.exec(told)?.[1];
-  if (port === undefined) throw new CannotRun(`${command} did not start: ${told.slice(-300)}`);
+  const port = /ws:\/\/[^:]+:(\d+)/.exec(stderr)?.[1];
+  if (port === undefined) throw new CannotRun(`${command} did not start: ${stderr.slice(-300)}`);
   const [tab] = (await (await fetch(`http://127.0.0.1:${port}/json/list`)).json()).filter(({ type }) =>
     type === "page"
   );
@@ -45,13 +45,16 @@ export async function openPage(command, url) {
   return Object.assign(page, {
     close: async () => {
       browser.kill("SIGKILL");
-      await ended;
+      await exited;
       await removeProfile(profile);
     },
   });
 }
 
-/** The children of a killed browser write for a moment longer. The retries of `rmSync` do not list a folder again. */
+/**
+ * Removes a profile directory. The children of a killed browser keep writing briefly, and the built-in retries of
+ * `rmSync` do not list the directory again.
+ */
 export async function removeProfile(profile) {
   for (let triesLeft = 100;; triesLeft--) {
     try {
@@ -67,8 +70,8 @@ class Page {
   #socket;
   #calls = new Map();
   #count = 0;
-  /** What the page complained of: errors that nobody caught, and what its policy refused. */
-  complaints = [];
+  /** Uncaught exceptions and logged errors of the page, including Content Security Policy violations. */
+  errors = [];
 
   constructor(url) {
     this.#socket = new WebSocket(url);
@@ -83,9 +86,9 @@ class Page {
       else reject(new Error(error.message));
     } else if (method === "Runtime.exceptionThrown") {
       const { exception, text } = params.exceptionDetails;
-      this.complaints.push(exception?.description ?? text);
+      this.errors.push(exception?.description ?? text);
     } else if (method === "Log.entryAdded" && params.entry.level === "error") {
-      this.complaints.push(`${params.entry.text} ${params.entry.url ?? ""}`);
+      this.errors.push(`${params.entry.text} ${params.entry.url ?? ""}`);
     }
   }
 
@@ -110,7 +113,7 @@ class Page {
     return this.send("Emulation.setEmulatedMedia", { features: [{ name: "prefers-color-scheme", value: scheme }] });
   }
 
-  /** The value of an expression in the page; a promise is waited for. */
+  /** Evaluates an expression in the page, awaiting the result if it is a promise. */
   async run(expression) {
     const { result, exceptionDetails } = await this.send("Runtime.evaluate", {
       expression,
@@ -124,10 +127,10 @@ class Page {
   /** Waits until an expression in the page is true. */
   async until(expression) {
     const endMs = performance.now() + WAIT_MS_MAX;
-    // There is no document yet while the page is loaded.
+    // The document has no body while the page is loading.
     while (!await this.run(`document.body !== null && Boolean(${expression})`)) {
       if (performance.now() > endMs) {
-        throw new Error(`This did not become true: ${expression}; the page shows ${await this.text()}`);
+        throw new Error(`Timed out waiting for ${expression}; the page shows: ${await this.text()}`);
       }
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
@@ -137,7 +140,7 @@ class Page {
     return this.run("document.body.innerText");
   }
 
-  /** Presses a key as a person does: `Tab`, `Enter`. */
+  /** Simulates a key press: `Tab`, `Enter` or `Escape`. */
   async press(key) {
     const code = { Tab: 9, Enter: 13, Escape: 27 }[key];
     const event = { key, code: key, windowsVirtualKeyCode: code, ...(key === "Enter" ? { text: "\r" } : {}) };
@@ -149,9 +152,9 @@ class Page {
     return this.send("Input.insertText", { text });
   }
 
-  /** PNG, or WebP where `quality` is given. */
-  async picture(quality) {
-    const form = quality === undefined ? { format: "png" } : { format: "webp", quality };
-    return Buffer.from((await this.send("Page.captureScreenshot", form)).data, "base64");
+  /** Takes a screenshot: PNG, or WebP if `quality` is given. */
+  async screenshot(quality) {
+    const encoding = quality === undefined ? { format: "png" } : { format: "webp", quality };
+    return Buffer.from((await this.send("Page.captureScreenshot", encoding)).data, "base64");
   }
 }

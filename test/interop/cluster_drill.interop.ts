@@ -1,4 +1,4 @@
-/** The drill of docs/cluster.md in a shell, as it stands there but for the ports. */
+/** Verifies the quorum loss drill of docs/cluster.md by running it in a shell, unchanged except for the ports. */
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -19,13 +19,13 @@ async function drill(kind: ProgramKind): Promise<void> {
   await writeFile(join(path, "drill"), lines.replace(/8\d80/g, "0").replace(/9(\d)92/g, (_, at) => String(ports[at])));
   await writeFile(join(path, "sentinel"), `#!/bin/sh\nexec ${shellWord(kind)} "$@"\n`, { mode: 0o755 });
   const variables = `PATH="$PWD:$PATH" SENTINEL_BROKER=localhost:${ports[0]}`;
-  // It ends the nodes too.
+  // `timeout` also kills the nodes.
   const { code, out, errors } = await shell(
     `cd '${path}' && ${variables} timeout -s KILL ${HANG_MS_MAX / 1_000 - 1} sh drill`,
   );
   assert.equal(code, 0, out + errors);
   assert.match(out, /without these nodes: 2, 3\n[^]*^Recovery complete\. Start node 1/m);
-  // The record may have been on the two lost disks alone. Then it was not promised.
+  // The record may have been stored only on the two lost disks, in which case it is not guaranteed to survive.
   assert.match(out, /^drill +0 +from offset [1-9]/m.test(out) ? /^before\nafter$/m : /^after$/m);
 }
 
@@ -33,7 +33,7 @@ await runChecks(async () => {
   install("timeout", ["--version"]);
   for (const kind of IS_NAMED ? ["bun", "deno"] as const : ["bun"] as const) {
     await check(
-      `two of three disks are lost, and the cluster is made again from the third, on ${kind}`,
+      `the cluster recovers from one disk after losing the other two, on ${kind}`,
       () => drill(kind),
     );
   }

@@ -1,4 +1,4 @@
-/** Readers with librdkafka share a group of a cluster whose coordinators are killed. */
+/** Verifies that librdkafka consumers keep sharing a consumer group while its coordinators are killed. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import process from "node:process";
@@ -27,11 +27,11 @@ try {
       const at = line.indexOf(" ");
       onRead(Number(line.slice(0, at)), line.slice(at + 1));
     });
-    const ended = once(child, "close");
+    const exited = once(child, "close");
     return {
       async [Symbol.asyncDispose]() {
         child.kill("SIGTERM");
-        await ended;
+        await exited;
       },
     };
   });

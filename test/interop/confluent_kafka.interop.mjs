@@ -1,4 +1,7 @@
-/** confluent-kafka-python: the newest librdkafka, and with it confluent-kafka-go, -javascript and -dotnet. */
+/**
+ * Verifies compatibility with confluent-kafka-python. This covers the latest librdkafka, which confluent-kafka-go,
+ * -javascript and -dotnet also use.
+ */
 import { join } from "node:path";
 import { ROOT } from "../../tools/paths.mjs";
 import { CODECS } from "../clients/checks.mjs";

@@ -1,6 +1,7 @@
 /**
- * What the image would run, without a container daemon: the program as the image's user, in a root directory that has only
- * Debian's C libraries. Each container has a volume and an address of its own, in a network that the host cannot reach.
+ * Emulates the container image without a container daemon. The binary runs as the image's user, in a root directory
+ * that contains only Debian's C libraries. Each container has its own volume and IP address, on a network that is
+ * isolated from the host.
  */
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -43,7 +44,7 @@ function createRoot(cache) {
   return root;
 }
 
-/** A process that holds a network and mounts of its own, as `commands` have made them. */
+/** Starts a process that holds new network and mount namespaces, set up by `commands`. */
 async function openNamespaces(commands, cwd, children) {
   const script = [...commands, "echo", "exec cat"].join(" && ");
   const holder = spawn("unshare", ["--net", "--mount", "sh", "-c", script], {
@@ -70,36 +71,37 @@ function serve(holder, root, environment, children) {
   const env = { PATH: process.env.PATH, ...IMAGE_ENVIRONMENT, ...environment };
   const broker = spawn("nsenter", [...inside, "serve"], { env });
   children.push(broker);
-  let told = "";
-  for (const stream of [broker.stdout, broker.stderr]) stream.on("data", (chunk) => told += chunk);
+  let output = "";
+  for (const stream of [broker.stdout, broker.stderr]) stream.on("data", (chunk) => output += chunk);
   const exited = once(broker, "exit");
   return {
-    /** Runs a command of the program in the container until it ends with 0. Resolves to what it printed. */
-    async untilDone(...args) {
+    /** Runs a `sentinel` command in the container, retrying until it exits with 0. Resolves to its output. */
+    async runUntilSuccess(...args) {
       let outcome;
       const isDone = async () => {
-        equal(broker.exitCode, null, `the exit code (${told})`);
+        equal(broker.exitCode, null, `the exit code (${output})`);
         if (outcome !== undefined) await pause(RETRY_MS);
         outcome = await promisify(execFile)("nsenter", [...inside, ...args], { env, timeout: WAIT_MS_MAX }).catch((
           error,
         ) => error);
         return !(outcome instanceof Error);
       };
-      await until(isDone, () => `${outcome}${outcome.stdout}\n${told}`, WAIT_MS_MAX);
+      await until(isDone, () => `${outcome}${outcome.stdout}\n${output}`, WAIT_MS_MAX);
       return outcome.stdout;
     },
-    /** It must end with 0. Its address is silent from then on. */
+    /** Stops the container, which must exit with 0. Its address is unreachable afterwards. */
     async stop() {
       broker.kill("SIGTERM");
-      equal(await exited, [0, null], `the end (${told})`);
+      equal(await exited, [0, null], `the exit code and signal (${output})`);
       holder.kill();
     },
   };
 }
 
 /**
- * `work` gets a function that starts a container from `{ name, environment, secretPath? }`. One with the name of an earlier
- * one has its volume, and a new address. Throws `CannotRun` where the host allows no such networks.
+ * Calls `work` with a function that starts a container from `{ name, environment, secretPath? }`. A container that
+ * reuses a name gets the same volume and a new address. Throws `CannotRun` if the host does not allow network
+ * namespaces.
  */
 export async function withContainers(cache, work) {
   install("unshare", ["--net", "--mount", "sh", "-c", "ip link add hub type bridge && ip link add type veth"]);
@@ -117,7 +119,7 @@ export async function withContainers(cache, work) {
       chownSync(volume, USER_ID, USER_ID);
       if (secretPath !== undefined) {
         mkdirSync(join(root, dirname(secretPath)), { recursive: true });
-        // Not anew: other containers may be reading it.
+        // Write the secret only once, because other containers may be reading it.
         if (number === 1) writeFileSync(join(root, secretPath), secret);
       }
       addresses.set(name, `10.0.0.${number}`);

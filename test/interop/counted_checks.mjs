@@ -1,14 +1,21 @@
-/** A suite as a row of checks: a line for each, and the last line that `npm run test:interop` reads. */
+/**
+ * Runs a suite as a sequence of checks. Prints one line per check, then the summary line that `npm run test:interop`
+ * parses.
+ */
 import process from "node:process";
 import { CannotRun } from "./suite.mjs";
 
-/** The suite was asked for by its name: it has its full size, and builds what takes minutes. */
+/**
+ * Whether the suite was selected by name. If so, it runs at full size and builds the tools that take minutes to
+ * compile.
+ */
 export const IS_NAMED = process.env.SENTINEL_INTEROP_NAMED === "1";
 
 const counts = { passed: 0, failed: 0 };
 
 /**
- * What `work` throws is its failure. A suite that is started by hand with a text makes only the checks that have it.
+ * Runs one check, which fails if `work` throws. If the suite is started manually with an argument, only checks whose
+ * title contains that argument run.
  * @param {string} what
  * @param {() => unknown} work
  */
@@ -26,7 +33,7 @@ export async function check(what, work) {
 }
 
 /**
- * Runs a suite and ends the process.
+ * Runs a suite and exits the process.
  * @param {() => Promise<void>} suite
  */
 export async function runChecks(suite) {

@@ -112,7 +112,7 @@ async function inspect({ page, axe }: Opened, name: string): Promise<void> {
     const overflow = await page.run("document.documentElement.scrollWidth - innerWidth");
     if (overflow > 0) found.push(`${overflow} pixels too wide at ${width}`);
     const folder = process.env["SENTINEL_PICTURES"];
-    if (folder !== undefined) writeFileSync(join(folder, `${name}-${width}-${scheme}.png`), await page.picture());
+    if (folder !== undefined) writeFileSync(join(folder, `${name}-${width}-${scheme}.png`), await page.screenshot());
   }
   await page.resize(1280, 860);
   await page.useColors("light");
@@ -223,7 +223,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await click(page, "Set");
     await until(
       async () => (await send("GET", "/v1/topics/payments")).config["retention.ms"] === "86400000",
-      "the setting",
+      "the changed config",
     );
     await view("#/topics/payments/partitions", "High watermark");
     await inspect(opened, "partitions");
@@ -274,7 +274,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
       true,
       "the dashboard's reads were counted as consumed records",
     );
-    equal(page.complaints.join("\n"), "");
+    equal(page.errors.join("\n"), "");
   },
 };
 

@@ -1,8 +1,9 @@
 /**
- * Kafka reads our files: a broker writes partitions in several segments, with plain and compressed batches, headers and
- * tombstones, and Kafka's own DumpLogSegments checks them: every batch, every index entry, every time entry.
+ * Verifies that Kafka can read Sentinel's files. A broker writes multi-segment partitions with uncompressed and
+ * compressed batches, headers and tombstones. Kafka's DumpLogSegments then checks every batch, offset index entry and
+ * time index entry.
  *
- * The tool exits with 0 whatever it finds. What counts is that stderr is empty and that stdout has no complaint.
+ * The tool always exits with 0, so a check passes only if stderr is empty and stdout reports no problem.
  */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +15,7 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { dumpLogSegments, faultInDump, kafkaClassPath } from "./kafka_libraries.mjs";
+import { dumpLogSegments, kafkaClassPath, problemInDump } from "./kafka_libraries.mjs";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
 const CODECS: readonly (Codec | "none")[] = ["none", "gzip", "snappy", "lz4", "zstd"];
@@ -23,10 +24,10 @@ const BATCHES = 60;
 let passed = 0;
 let failed = 0;
 
-function check(name: string, fault: string | null): void {
-  if (fault === null) passed += 1;
+function check(name: string, problem: string | null): void {
+  if (problem === null) passed += 1;
   else failed += 1;
-  console.log(fault === null ? `ok      ${name}` : `FAILED  ${name}: ${fault}`);
+  console.log(problem === null ? `ok      ${name}` : `FAILED  ${name}: ${problem}`);
 }
 
 function end(line: string): never {
@@ -34,7 +35,7 @@ function end(line: string): never {
   process.exit(failed > 0 ? 1 : 0);
 }
 
-function classPathOrEnd(): string {
+function classPathOrExit(): string {
   try {
     return kafkaClassPath(cacheDirectory());
   } catch (error) {
@@ -55,7 +56,7 @@ async function batchOf(seed: number, codec: Codec | "none") {
   return codec === "none" ? plain : await compressBatch(plain, codec, bunPlatform().compression);
 }
 
-/** Three idempotent producers by turns. */
+/** Builds a batch from one of three idempotent producers, round-robin. */
 function sequencedBatchOf(seed: number) {
   const value = new TextEncoder().encode(`value ${seed}`);
   return buildRecordBatch([{ key: null, value, headers: [] }, { key: null, value: null, headers: [] }], {
@@ -103,7 +104,10 @@ async function writePartitions(dataPath: string): Promise<Map<string, number>> {
 
 const COMPACTED_BATCHES = 200;
 
-/** A compacted partition: batches of all codecs over few keys, with tombstones and a producer, compacted twice at least. */
+/**
+ * Writes a partition that is compacted at least twice: batches of all codecs over a few keys, with tombstones and
+ * producer ids.
+ */
 async function writeCompacted(dataPath: string): Promise<void> {
   const { broker } = await Broker.open(
     bunPlatform(),
@@ -119,7 +123,7 @@ async function writeCompacted(dataPath: string): Promise<void> {
   for (let seed = 0; seed < COMPACTED_BATCHES; seed++) {
     const codec = CODECS[seed % CODECS.length]!;
     const records = Array.from({ length: 1 + seed % 4 }, (_, index): RecordInput => ({
-      // Some keys are deleted and never written again: their tombstones stay, wherever the last pass ended.
+      // Some keys are deleted and never rewritten, so tombstones remain regardless of where the last pass ended.
       key: new TextEncoder().encode(seed % 20 === 0 ? `gone ${seed}` : `key ${(seed * 7 + index) % 23}`),
       value: seed % 20 === 0 || (seed + index) % 5 === 0
         ? null
@@ -131,17 +135,20 @@ async function writeCompacted(dataPath: string): Promise<void> {
     const plain = buildRecordBatch(records, { nowMs: Date.now(), ...producer });
     const batch = codec === "none" ? plain : await compressBatch(plain, codec, bunPlatform().compression);
     await broker.produceBatch("compacted", 0, batch, { acks: "leader" });
-    if (seed === COMPACTED_BATCHES / 2) await passes(broker, 1);
+    if (seed === COMPACTED_BATCHES / 2) await waitForPasses(broker, 1);
   }
-  await passes(broker, broker.counters.compactionPasses + 1);
+  await waitForPasses(broker, broker.counters.compactionPasses + 1);
   await broker.close();
 }
 
-async function passes(broker: Broker, count: number): Promise<void> {
+async function waitForPasses(broker: Broker, count: number): Promise<void> {
   while (broker.counters.compactionPasses < count) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
-/** What compaction writes is what Kafka's compaction writes: the tool complains of the gaps alone, as it does there. */
+/**
+ * Checks that compaction writes the same format as Kafka's log cleaner: the tool may only report offset gaps, as it
+ * does for Kafka.
+ */
 async function checkCompacted(dataPath: string): Promise<void> {
   await writeCompacted(dataPath);
   const partition = join(dataPath, "compacted-0");
@@ -152,36 +159,45 @@ async function checkCompacted(dataPath: string): Promise<void> {
   const stderr = deep.stderr.split("\n").filter((line: string) =>
     !/^Non-consecutive offsets in |^ *-?\d+ is followed by \d+$/.test(line)
   ).join("\n");
-  check("compacted: every batch, record and entry", faultInDump({ stdout: deep.stdout, stderr }));
+  check("compacted: every batch, record and entry", problemInDump({ stdout: deep.stdout, stderr }));
   const lines: string[] = deep.stdout.split("\n");
   const count = (pattern: RegExp): number => lines.filter((line) => pattern.test(line)).length;
   const records = count(/^\| offset: \d+/);
-  check("compacted: records went and records stayed", records > 23 && records < 250 ? null : `${records} are there`);
+  check(
+    "compacted: some records are removed and some are retained",
+    records > 23 && records < 250 ? null : `${records} records remain`,
+  );
   const emptied = count(/^baseOffset: \d+ .* count: 0 /);
-  check("compacted: batches without records, with their offsets", emptied > 0 ? null : "there is none");
+  check("compacted: empty batches retain their offsets", emptied > 0 ? null : "none found");
   const horizons = count(/deleteHorizonMs: (OptionalLong\[)?\d+/);
-  check("compacted: tombstones with a delete horizon", horizons > 0 ? null : "there is none");
+  check("compacted: tombstones with a delete horizon", horizons > 0 ? null : "none found");
 }
 
-/** Kafka reads each producer snapshot: its checksum, and for the last one what the producers wrote last. */
+/**
+ * Checks that Kafka accepts the checksum of each producer snapshot, and that the last one has each producer's latest
+ * sequence numbers.
+ */
 async function checkSnapshots(topic: string, partition: string): Promise<void> {
   const names = readdirSync(partition).filter((name) => name.endsWith(".snapshot")).sort();
   const paths = names.map((name) => join(partition, name));
   const { stdout, stderr } = await dumpLogSegments(classPath, ["--files", paths.join(",")]);
   const producers = topic === "idempotent" ? 3 : 0;
-  check(`${topic}: ${names.length} producer snapshots`, names.length < 2 ? "there are too few" : stderr.trim() || null);
+  check(`${topic}: ${names.length} producer snapshots`, names.length < 2 ? "too few snapshots" : stderr.trim() || null);
   const last = stdout.slice(stdout.lastIndexOf("Dumping ")).split("\n").filter((line: string) =>
     line.startsWith("producerId:")
   );
   const ids = new Set(last.map((line: string) => /^producerId: (\d+)/.exec(line)?.[1]));
   check(`${topic}: ${producers} producers in the last snapshot`, ids.size === producers ? null : last.join(" | "));
   if (producers === 0) return;
-  const due = `firstSequence: ${2 * (BATCHES / 3 - 1)} lastSequence: ${2 * (BATCHES / 3) - 1}`;
+  const expected = `firstSequence: ${2 * (BATCHES / 3 - 1)} lastSequence: ${2 * (BATCHES / 3) - 1}`;
   const current = [...ids].map((id) => last.findLast((line: string) => line.startsWith(`producerId: ${id} `)) ?? "");
-  check(`${topic}: what each wrote last`, current.every((line) => line.includes(due)) ? null : current.join(" | "));
+  check(
+    `${topic}: last sequence numbers of each producer`,
+    current.every((line) => line.includes(expected)) ? null : current.join(" | "),
+  );
 }
 
-const classPath = classPathOrEnd();
+const classPath = classPathOrExit();
 await using directory = await makeTemporaryDirectory();
 const dataPath = join(directory.path, "data");
 for (const [topic, endOffset] of await writePartitions(dataPath)) {
@@ -194,19 +210,19 @@ for (const [topic, endOffset] of await writePartitions(dataPath)) {
   const deep = await dumpLogSegments(classPath, ["--deep-iteration", "--print-data-log", "--files", files.join(",")]);
   check(
     `${topic}: ${logs.length} segments, ${indexed} with index entries: every batch, record and entry`,
-    faultInDump(deep),
+    problemInDump(deep),
   );
   await checkSnapshots(topic, partition);
   const records = deep.stdout.split("\n").filter((line: string) => /^\| offset: \d+/.test(line)).length;
   check(`${topic}: ${endOffset} records are printed`, records === endOffset ? null : `${records} are printed`);
   check(
-    `${topic}: several segments and index entries were looked at`,
+    `${topic}: multiple segments and index entries were checked`,
     logs.length > 3 && indexed > 1 ? null : `${logs.length}, ${indexed}`,
   );
   const indexes = files.filter((name) => !name.endsWith(".log"));
   check(
     `${topic}: index sanity`,
-    faultInDump(await dumpLogSegments(classPath, ["--index-sanity-check", "--files", indexes.join(",")])),
+    problemInDump(await dumpLogSegments(classPath, ["--index-sanity-check", "--files", indexes.join(",")])),
   );
 }
 await checkCompacted(join(directory.path, "compacted-data"));

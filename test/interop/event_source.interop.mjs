@@ -1,4 +1,4 @@
-/** The page of docs/event-source.md in a real browser: Chromium, from another origin than the broker. */
+/** Verifies the example page of docs/event-source.md in Chromium, served from a different origin than the broker. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync } from "node:fs";
@@ -12,11 +12,11 @@ import { until } from "../clients/checks.mjs";
 import { removeProfile } from "./chromium.mjs";
 import { CannotRun, install } from "./suite.mjs";
 
-const TOLD = `
+const REPORT_SCRIPT = `
 <script type="module">
   const list = document.querySelector("#orders");
-  const tell = () => fetch("/told", { method: "POST", body: [...list.children].map((item) => item.textContent).join("\\n") });
-  new MutationObserver(tell).observe(list, { childList: true });
+  const report = () => fetch("/reported", { method: "POST", body: [...list.children].map((item) => item.textContent).join("\\n") });
+  new MutationObserver(report).observe(list, { childList: true });
 </script>`;
 
 function findChromium() {
@@ -28,17 +28,17 @@ function findChromium() {
       if (!(error instanceof CannotRun)) throw error;
     }
   }
-  throw new CannotRun("there is no Chromium; Debian's package is chromium");
+  throw new CannotRun("Chromium is not installed (Debian package: chromium)");
 }
 
-/** Serves the page, and keeps what it tells. */
+/** Serves the page and stores the list contents that it reports. */
 async function servePage() {
-  const served = { html: "", told: "", url: "", close: () => {} };
+  const served = { html: "", reported: "", url: "", close: () => {} };
   const server = createServer(async (request, response) => {
     if (request.method === "POST") {
       let text = "";
-      for await (const piece of request) text += piece;
-      served.told = text;
+      for await (const chunk of request) text += chunk;
+      served.reported = text;
     }
     response.setHeader("content-type", "text/html");
     response.end(request.url === "/" ? served.html : "");
@@ -54,7 +54,7 @@ async function checkPage(chromium, runtime) {
   const broker = await startBroker(runtime, { args: ["--cors-origin", page.url] });
   const profile = mkdtempSync(join(tmpdir(), "sentinel-chromium-"));
   const [, example] = /```html\n([^]*?)```/.exec(readFileSync(join(ROOT, "docs/event-source.md"), "utf8"));
-  page.html = example.replace("http://localhost:8080", broker.http) + TOLD;
+  page.html = example.replace("http://localhost:8080", broker.http) + REPORT_SCRIPT;
   const write = (value) =>
     fetch(`${broker.http}/v1/topics/orders/records`, {
       method: "POST",
@@ -70,28 +70,29 @@ async function checkPage(chromium, runtime) {
     `--user-data-dir=${profile}`,
   ];
   const browser = spawn(chromium, [...flags, `${page.url}/`], { stdio: "ignore" });
-  const ended = once(browser, "close");
+  const exited = once(browser, "close");
   try {
-    // The page reads from now on, and when that is nobody tells: so it gets records until it shows one.
+    // The page consumes from the end of the topic and does not signal when it starts, so produce until it shows a
+    // record.
     let count = 0;
     await until(
       async () => {
         await write({ count: count++ });
-        return page.told !== "";
+        return page.reported !== "";
       },
       "a record on the page",
       60_000,
     );
     const last = `{"count":${count}}`;
     await write({ count });
-    await until(() => page.told.endsWith(`u1: ${last}`), () => `${last} on the page: ${page.told}`);
-    const shown = page.told.split("\n");
+    await until(() => page.reported.endsWith(`u1: ${last}`), () => `${last} on the page: ${page.reported}`);
+    const shown = page.reported.split("\n");
     const first = count + 1 - shown.length;
-    const wanted = shown.map((_, at) => `u1: {"count":${first + at}}`);
-    if (shown.join() !== wanted.join()) throw new Error(`the page shows ${shown.join()}`);
+    const expected = shown.map((_, at) => `u1: {"count":${first + at}}`);
+    if (shown.join() !== expected.join()) throw new Error(`the page shows ${shown.join()}`);
   } finally {
     browser.kill("SIGKILL");
-    await ended;
+    await exited;
     await removeProfile(profile);
     page.close();
     await broker.stop();
@@ -102,7 +103,7 @@ try {
   const chromium = findChromium();
   const failures = [];
   for (const runtime of ["bun", "deno"]) {
-    const what = `broker on ${runtime}: the page shows each record once, in order, as it comes`;
+    const what = `broker on ${runtime}: the page shows each new record exactly once and in order`;
     try {
       await checkPage(chromium, runtime);
       console.log(`ok      ${what}`);

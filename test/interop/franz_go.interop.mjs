@@ -1,4 +1,4 @@
-/** franz-go, the Go client of Redpanda's tools: a program of ours built on it. */
+/** Verifies compatibility with franz-go, the Go client used by Redpanda's tools. */
 import { CODECS } from "../clients/checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { runSuite } from "./suite.mjs";

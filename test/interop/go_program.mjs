@@ -1,4 +1,4 @@
-/** Builds a Go program of this folder; its modules and Go's build cache lie in the cache directory. */
+/** Builds a Go program in `programs/go`. Modules and Go's build cache are stored in the cache directory. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -7,7 +7,7 @@ import { install } from "./suite.mjs";
 
 const FOLDER = join(ROOT, "test/interop/programs/go");
 
-/** The program's path, and the version of the client module that go.mod names. */
+/** Returns the program's path and the version of the client module in go.mod. */
 export function buildGoProgram(cache, name, module) {
   const program = join(cache, name);
   const env = { ...process.env, GOPATH: join(cache, "go"), GOFLAGS: "-modcacherw", GOTOOLCHAIN: "local" };

@@ -1,7 +1,7 @@
 /**
- * gRPC by others' libraries and tools, against our broker on Bun and on Deno: Python's grpcio, grpc-go, grpcurl, the
- * programs of `docs/grpc.md` as they stand there, and h2spec for HTTP/2 itself. grpcurl and h2spec take minutes to build:
- * they run when the suite is asked for by its name.
+ * Verifies the gRPC API, on Bun and Deno, with third-party libraries and tools: Python's grpcio, grpc-go, grpcurl, the
+ * examples of `docs/grpc.md`, and h2spec for HTTP/2 itself. grpcurl and h2spec take minutes to build, so they only run
+ * when the suite is selected by name.
  */
 import { spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { ROOT } from "../../tools/paths.mjs";
 import { startBroker } from "../clients/broker_process.mjs";
-import { equal, hold } from "../clients/checks.mjs";
+import { ensure, equal } from "../clients/checks.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { pythonEnvironment } from "./python_program.mjs";
@@ -26,10 +26,10 @@ const GO_TOOLS = {
   "protoc-gen-go": "google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12",
   "protoc-gen-go-grpc": "google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2",
 };
-/** What h2spec finds and we mean so. */
+/** Expected h2spec failures, with the reason for each. */
 const H2SPEC_FAILURES = {
   "Sends invalid connection preface":
-    "it is no HTTP/2, so it is cut like any other bytes that are no frame: with a reset",
+    "an invalid preface is not detected as HTTP/2, so the connection is reset as for any other invalid frame",
 };
 
 const run = new ClientRun("grpc", GRPCIO);
@@ -43,7 +43,7 @@ async function check(capability, what, body) {
   }
 }
 
-/** What a program prints; its words are the failure when it ends badly. */
+/** Runs a program and returns its stdout. Throws with its output if it fails. */
 function output(command, args, options = {}) {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     encoding: "utf8",
@@ -51,7 +51,7 @@ function output(command, args, options = {}) {
     ...options,
   });
   if (error !== undefined) throw error;
-  if (status !== 0) throw new Error(`${command} ended with ${status}: ${stdout.slice(-400)} ${stderr.slice(-400)}`);
+  if (status !== 0) throw new Error(`${command} exited with ${status}: ${stdout.slice(-400)} ${stderr.slice(-400)}`);
   return stdout;
 }
 
@@ -83,13 +83,16 @@ function prepare(cache) {
   return { cache, generated, goEnv, grpcGo, pythonEnv, goExample: buildGoExample(generated, goEnv) };
 }
 
-/** The page's program in this language, for another address. */
+/** Returns the example of docs/grpc.md in `language`, with the broker address replaced. */
 function exampleFor(language, address) {
   const page = readFileSync(join(ROOT, "docs/grpc.md"), "utf8");
   return new RegExp(`\`\`\`${language}\n([\\s\\S]*?)\`\`\``).exec(page)[1].replace("localhost:9092", address);
 }
 
-/** What the page shows is the inside of a function; the address comes as an argument. */
+/**
+ * Builds the Go example. The page shows only a function body, so this wraps it in a program that takes the address as
+ * an argument.
+ */
 function buildGoExample(folder, env) {
   const imports = [
     "context",
@@ -114,8 +117,8 @@ function buildGoExample(folder, env) {
 
 function checkExamples(address, { pythonEnv, goExample }) {
   const python = output("python3", ["-c", exampleFor("python", address)], { env: pythonEnv });
-  equal(python, "0 b'u1' b'hello'\n", "what Python prints");
-  equal(output(goExample, [address]), "0 u1 hello\nEOF\n", "what Go prints");
+  equal(python, "0 b'u1' b'hello'\n", "output of the Python example");
+  equal(output(goExample, [address]), "0 u1 hello\nEOF\n", "output of the Go example");
 }
 
 function checkGrpcurl(address, { cache }) {
@@ -126,17 +129,17 @@ function checkGrpcurl(address, { cache }) {
     "grpc.reflection.v1alpha.ServerReflection",
     "sentinel.Sentinel",
   ]);
-  hold(grpcurl(address, "describe", "sentinel.ProduceRequest").includes(".sentinel.Record records = 3;"), "describe");
+  ensure(grpcurl(address, "describe", "sentinel.ProduceRequest").includes(".sentinel.Record records = 3;"), "describe");
   const value = btoa("hello");
   const request = { topic: "curl", partition: -1, records: [{ value }], acks: "ALL" };
   const produced = JSON.parse(grpcurl("-d", JSON.stringify(request), address, "sentinel.Sentinel/Produce"));
-  hold(BigInt(produced.timestamp) > 0n && produced.baseOffset === undefined, "the first offset is 0");
+  ensure(BigInt(produced.timestamp) > 0n && produced.baseOffset === undefined, "the first offset is 0");
   const record = JSON.parse(grpcurl("-d", JSON.stringify({ topic: "curl" }), address, "sentinel.Sentinel/Consume"));
   equal([record.value, record.timestamp], [value, produced.timestamp]);
   equal(JSON.parse(grpcurl(address, "sentinel.Sentinel/FetchMetadata")).brokers.length, 1, "brokers");
 }
 
-/** Every failure must be one that we know, and have a reason for. */
+/** Runs h2spec. Every failure must be listed in `H2SPEC_FAILURES`. */
 function checkH2spec(address, { cache }) {
   const port = address.slice(address.lastIndexOf(":") + 1);
   const { stdout } = spawnSync(join(cache, "h2spec"), ["-h", "127.0.0.1", "-p", port, "-o", "10"], {
@@ -145,14 +148,14 @@ function checkH2spec(address, { cache }) {
   const failures = stdout.slice(stdout.indexOf("Failures:")).match(/× \d+: .*/g) ?? [];
   const unknown = failures.filter((line) => H2SPEC_FAILURES[line.replace(/^× \d+: /, "")] === undefined);
   equal(unknown, []);
-  hold(/14\d passed/.test(stdout), `h2spec says: ${stdout.slice(-200)}`);
+  ensure(/14\d passed/.test(stdout), `h2spec output: ${stdout.slice(-200)}`);
 }
 
 async function checkLargeTools(runtime, address, tools) {
-  const does = "list, describe, produce, consume";
-  await check("grpcurl", `broker on ${runtime}: ${does}`, () => checkGrpcurl(address, tools));
-  const holds = "nothing that is not explained";
-  await check("h2spec", `broker on ${runtime}: ${holds}`, () => checkH2spec(address, tools));
+  const grpcurlTitle = "list, describe, produce, consume";
+  await check("grpcurl", `broker on ${runtime}: ${grpcurlTitle}`, () => checkGrpcurl(address, tools));
+  const h2specTitle = "no unexpected failures";
+  await check("h2spec", `broker on ${runtime}: ${h2specTitle}`, () => checkH2spec(address, tools));
 }
 
 async function checkRuntime(runtime, tools) {
@@ -160,7 +163,7 @@ async function checkRuntime(runtime, tools) {
   try {
     await check(
       "examples",
-      `broker on ${runtime}: the programs of docs/grpc.md`,
+      `broker on ${runtime}: the examples of docs/grpc.md`,
       () => checkExamples(broker.address, tools),
     );
     if (IS_NAMED) await checkLargeTools(runtime, broker.address, tools);
@@ -168,8 +171,8 @@ async function checkRuntime(runtime, tools) {
     const python = join(ROOT, "test/interop/programs/grpc_checks.py");
     await run.program("python3", [python, String(broker.processId), broker.address], { env: tools.pythonEnv });
   } finally {
-    // The last program has told it to stop: it must have ended in order.
-    await check("stop", `broker on ${runtime}: it ends with 0`, () => broker.stop());
+    // The last program has signaled the broker to stop. It must have shut down cleanly.
+    await check("stop", `broker on ${runtime}: exits with 0`, () => broker.stop());
   }
 }
 

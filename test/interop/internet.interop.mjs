@@ -42,7 +42,7 @@ ip netns exec caller curl --version
 const SESSION = `
 SENTINEL_READY_FILE=ready sh -e broker.sh > broker.log 2>&1 &
 until [ -e ready ]; do kill -0 $! || { cat broker.log >&2; exit 1; }; sleep 0.1; done
-ip netns exec caller sh -e caller.sh > answers
+ip netns exec caller sh -e caller.sh > responses
 cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ > processes
 `;
 
@@ -69,10 +69,10 @@ function followGuide(runtime, cwd) {
   const options = { cwd, env, encoding: "utf8", timeout: RUN_MS_MAX, killSignal: "SIGKILL" };
   const { status, stderr } = spawnSync("unshare", [...UNSHARE_FLAGS, NETWORK + SESSION], options);
   equal(status, 0, stderr);
-  const [rejected, stored] = read("answers").trim().split(/\n+/).map((line) => JSON.parse(line));
+  const [rejected, stored] = read("responses").trim().split(/\n+/).map((line) => JSON.parse(line));
   equal(rejected.status, 401);
   deepEqual(stored.acks, [{ partition: 0, first: 0, count: 1 }]);
-  const visible = read("processes") + read("broker.log") + read("answers");
+  const visible = read("processes") + read("broker.log") + read("responses");
   ok(visible.includes("--secret-file"));
   for (const name of ["secret", "token"]) ok(!visible.includes(read(name).trim()), `the ${name} is leaked`);
 }

@@ -1,7 +1,7 @@
 /**
- * `kafka-acls`, and `kafka-configs` for quotas: the same commands, one after the other, to Apache Kafka and to this
- * broker, which must answer the same.
- * Kafka's authorizer takes everybody for its administrator; here the commands sign in as ours.
+ * Verifies that `kafka-acls`, and `kafka-configs` for quotas, give the same output for the same sequence of commands
+ * against Apache Kafka and Sentinel. Kafka treats the anonymous user as a super user; against Sentinel, the tools
+ * authenticate as the admin.
  *
  *   npm run test:interop -- kafka_access_tools
  */
@@ -22,7 +22,7 @@ const AUTHORIZER = {
   "super.users": "User:ANONYMOUS",
 };
 
-/** As an administrator types them behind `kafka-acls --bootstrap-server …`. */
+/** Arguments that follow `kafka-acls --bootstrap-server …`. */
 const ACL_COMMANDS: readonly string[] = [
   "--list",
   "--add --allow-principal User:app --operation Read --operation Describe --topic orders",
@@ -57,7 +57,7 @@ const ACL_COMMANDS: readonly string[] = [
 
 const CONFIGS = "kafka.admin.ConfigCommand";
 
-/** The same behind `kafka-configs --bootstrap-server …`. */
+/** Arguments that follow `kafka-configs --bootstrap-server …`. */
 const QUOTA_COMMANDS: readonly string[] = [
   "--describe --entity-type users",
   "--alter --entity-type users --entity-name app --add-config producer_byte_rate=1000000,consumer_byte_rate=2000000",
@@ -90,11 +90,11 @@ interface Side {
   readonly at: readonly string[];
 }
 
-/** The same lines in any order: both sides keep ACLs in sets. */
-function shown({ code, out, errors }: { code: number; out: string; errors: string }): string {
+/** Normalizes a tool's result. Lines are sorted, because both brokers store ACLs in sets. */
+function normalize({ code, out, errors }: { code: number; out: string; errors: string }): string {
   const lines = out.split("\n").map((line) => line.trim()).filter((line) => line !== "").sort();
-  const fault = /(?:Exception|Error): (.*)/.exec(errors)?.[1] ?? "";
-  return [`ends with ${code}`, ...lines, ...(fault === "" ? [] : [`says ${fault}`])].join("\n");
+  const error = /(?:Exception|Error): (.*)/.exec(errors)?.[1] ?? "";
+  return [`exit code ${code}`, ...lines, ...(error === "" ? [] : [`error: ${error}`])].join("\n");
 }
 
 async function compare(runner: ToolRunner, kafka: Side, ours: Side): Promise<number> {
@@ -105,17 +105,17 @@ async function compare(runner: ToolRunner, kafka: Side, ours: Side): Promise<num
   ];
   for (const [tool, command] of commands) {
     const args = command.split(" ");
-    const said: string[] = [];
-    for (const { at } of [kafka, ours]) said.push(shown(await runner.end(tool, [...at, ...args])));
-    if (said[0] === said[1]) continue;
+    const results: string[] = [];
+    for (const { at } of [kafka, ours]) results.push(normalize(await runner.execute(tool, [...at, ...args])));
+    if (results[0] === results[1]) continue;
     failed += 1;
-    console.log(`FAILED  ${tool} ${command}\n--- Kafka\n${said[0]}\n--- ours\n${said[1]}`);
+    console.log(`FAILED  ${tool} ${command}\n--- Kafka\n${results[0]}\n--- ours\n${results[1]}`);
   }
   console.log(`${commands.length - failed} passed, ${failed} failed`);
   return failed === 0 ? 0 : 1;
 }
 
-/** A secret file, and what Kafka's tools need to sign in with it. */
+/** Writes a secret file, and the client config with which Kafka's tools authenticate as the admin. */
 function generateSecret(
   directory: string,
   runtime: string,

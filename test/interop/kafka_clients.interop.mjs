@@ -1,4 +1,4 @@
-/** Kafka's own Java client, which Spring, Flink, Connect and Streams are built on. */
+/** Verifies compatibility with Kafka's Java client, on which Spring, Flink, Connect and Streams are built. */
 import { join } from "node:path";
 import { ROOT } from "../../tools/paths.mjs";
 import { CODECS } from "../clients/checks.mjs";

@@ -1,11 +1,11 @@
 /**
- * The same requests, as bytes, to Apache Kafka and to this broker, at every version that both serve: good ones and bad
- * ones. The answers are read with Kafka's own definitions and must be equal, but for what `kafka/differences.ts` lists
- * with its reason; what is listed there and no longer differs fails as well.
+ * Verifies that Sentinel responds like Apache Kafka. Sends the same valid and invalid requests to both, at every
+ * version that both support, and decodes the responses with Kafka's message definitions. The responses must be equal,
+ * except as listed in `kafka/differences.ts`. A listed difference that no longer occurs also fails the suite.
  *
  *   npm run test:interop -- kafka_differential
  *
- * A new request is a step in one of `kafka/scripts/`, or a script of its own in `SCRIPTS`.
+ * To add a request, add a step to a script in `kafka/scripts/`, or add a new script to `SCRIPTS`.
  */
 import { join } from "node:path";
 import { bunPlatform } from "../../adapters/bun/platform.ts";
@@ -39,14 +39,14 @@ const SCRIPTS: readonly Script[] = [
   partitionsScript,
   groupsScript,
 ];
-/** How long Kafka's broker may take to learn what its controller has acknowledged. */
-const LEARN_MS_MAX = 3_000;
-const LEARN_STEP_MS = 50;
-/** How long a step may wait for what earlier ones began. */
+/** How long Kafka's broker may take to apply a change that its controller has acknowledged. */
+const PROPAGATION_MS_MAX = 3_000;
+const RETRY_MS = 50;
+/** How long a step may wait for the effects of earlier steps. */
 const SETTLE_MS_MAX = 60_000;
 const API_VERSIONS = 18;
 
-/** One of the two brokers: its connection, and what earlier answers said. */
+/** One of the two brokers: its connection, and the values saved from its earlier responses. */
 class Peer {
   readonly memory = new Map<string, string>();
   readonly #host: string;
@@ -58,34 +58,34 @@ class Peer {
     this.#port = port;
   }
 
-  /** The answer to a step, or what became of the connection. */
-  async ask(api: ApiDefinition, version: number, step: Step): Promise<Message | string> {
+  /** Sends a step's request. Returns the response, or a string that describes the failure. */
+  async send(api: ApiDefinition, version: number, step: Step): Promise<Message | string> {
     if (this.#connection === null || !this.#connection.isOpen) {
       this.#connection = await RawConnection.open(this.#host, this.#port);
     }
     const context = { version, recall: (name: string) => this.#recall(name) };
     const body = typeof step.request === "function" ? step.request(context) : step.request;
     try {
-      const answer = await this.#connection.call(api, version, body);
-      if (typeof answer === "string") this.close();
-      return answer;
+      const response = await this.#connection.call(api, version, body);
+      if (typeof response === "string") this.close();
+      return response;
     } catch (thrown) {
       this.close();
-      return `cannot be read: ${thrown instanceof Error ? thrown.message : thrown}`;
+      return `cannot decode the response: ${thrown instanceof Error ? thrown.message : thrown}`;
     }
   }
 
-  /** What becomes of the connection after a request that may be none: it is closed, or there is an answer. */
-  async askRaw(apiKey: number, version: number, flexible: boolean, body: Uint8Array): Promise<string> {
+  /** Sends a possibly invalid request and returns whether the broker responded, closed the connection or timed out. */
+  async sendRaw(apiKey: number, version: number, flexible: boolean, body: Uint8Array): Promise<string> {
     const connection = await RawConnection.open(this.#host, this.#port);
-    const answer = await connection.callRaw(apiKey, version, flexible, body);
+    const response = await connection.callRaw(apiKey, version, flexible, body);
     connection.close();
-    return typeof answer === "string" ? answer : "an answer";
+    return typeof response === "string" ? response : "a response";
   }
 
-  keep(step: Step, answer: Message | string, version: number): void {
-    if (step.keep === undefined || typeof answer === "string") return;
-    for (const [name, value] of Object.entries(step.keep(answer, version))) this.memory.set(name, value);
+  keep(step: Step, response: Message | string, version: number): void {
+    if (step.keep === undefined || typeof response === "string") return;
+    for (const [name, value] of Object.entries(step.keep(response, version))) this.memory.set(name, value);
   }
 
   close(): void {
@@ -95,25 +95,25 @@ class Peer {
 
   #recall(name: string): string {
     const value = this.memory.get(name);
-    if (value === undefined) throw new Error(`no step has kept ${name}`);
+    if (value === undefined) throw new Error(`no earlier step saved ${name}`);
     return value;
   }
 }
 
-/** The answer to a step, when it is what the step waits for. */
+/** Sends a step's request, retrying until the response satisfies `step.isSettled`. */
 async function settled(peer: Peer, api: ApiDefinition, version: number, step: Step): Promise<Message | string> {
   const deadline = Date.now() + SETTLE_MS_MAX;
   while (true) {
-    const beginMs = performance.now();
-    const answer = await peer.ask(api, version, step);
-    if (step.waitMs !== undefined && typeof answer !== "string") {
-      // A timer may fire a little early.
-      return { ...answer, HasWaited: performance.now() - beginMs > step.waitMs - 10 };
+    const startMs = performance.now();
+    const response = await peer.send(api, version, step);
+    if (step.waitMs !== undefined && typeof response !== "string") {
+      // A timer may fire slightly early.
+      return { ...response, HasWaited: performance.now() - startMs > step.waitMs - 10 };
     }
-    if (step.isSettled === undefined) return answer;
-    if (typeof answer !== "string" && step.isSettled(answer)) return answer;
-    if (Date.now() > deadline) throw new Error(`"${step.name}" has not come true: ${JSON.stringify(answer)}`);
-    await new Promise((resolve) => setTimeout(resolve, LEARN_STEP_MS));
+    if (step.isSettled === undefined) return response;
+    if (typeof response !== "string" && step.isSettled(response)) return response;
+    if (Date.now() > deadline) throw new Error(`Timed out waiting for "${step.name}": ${JSON.stringify(response)}`);
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }
 
@@ -122,9 +122,9 @@ class Comparison {
   readonly #kafka: Peer;
   readonly #ours: Peer;
   readonly #used = new Set<number>();
-  readonly #notServed = new Set<string>();
-  #served = new Map<number, readonly [number, number]>();
-  /** When a request was last sent that changes something. */
+  readonly #unsupported = new Set<string>();
+  #supported = new Map<number, readonly [number, number]>();
+  /** When the last mutating request was sent. */
   #changedMs = 0;
   passed = 0;
   failed = 0;
@@ -135,31 +135,31 @@ class Comparison {
     this.#ours = ours;
   }
 
-  /** Learns which versions of which APIs both serve. */
-  async learnVersions(): Promise<void> {
+  /** Determines the API versions that both brokers support. */
+  async negotiateVersions(): Promise<void> {
     const [kafka, ours] = await Promise.all([this.#versionsOf(this.#kafka), this.#versionsOf(this.#ours)]);
     for (const [key, [min, max]] of ours) {
       const theirs = kafka.get(key);
       const definition = this.#apis.get(key);
       if (theirs === undefined || definition === undefined) continue;
-      // Kafka says that it serves Produce from 0 on, and does not.
+      // Kafka advertises Produce from version 0, but does not support the oldest versions.
       const [declared] = versionRange(definition.request);
-      this.#served.set(key, [Math.max(min, theirs[0], declared), Math.min(max, theirs[1])]);
+      this.#supported.set(key, [Math.max(min, theirs[0], declared), Math.min(max, theirs[1])]);
     }
   }
 
   async #versionsOf(peer: Peer): Promise<Map<number, readonly [number, number]>> {
     const api = this.#apis.get(API_VERSIONS)!;
-    const answer = await peer.ask(api, 0, { name: "versions", api: API_VERSIONS, request: {} });
-    if (typeof answer === "string") throw new Error(`ApiVersions: ${answer}`);
-    const rows = answer["ApiKeys"] as readonly { ApiKey: number; MinVersion: number; MaxVersion: number }[];
-    return new Map(rows.map((row) => [row.ApiKey, [row.MinVersion, row.MaxVersion] as const]));
+    const response = await peer.send(api, 0, { name: "versions", api: API_VERSIONS, request: {} });
+    if (typeof response === "string") throw new Error(`ApiVersions: ${response}`);
+    const entries = response["ApiKeys"] as readonly { ApiKey: number; MinVersion: number; MaxVersion: number }[];
+    return new Map(entries.map((entry) => [entry.ApiKey, [entry.MinVersion, entry.MaxVersion] as const]));
   }
 
   async run(script: Script): Promise<void> {
     for (const step of script.steps) {
-      const range = this.#served.get(step.api);
-      if (range === undefined) this.#notServed.add(this.#apis.get(step.api)!.request.name.replace("Request", ""));
+      const range = this.#supported.get(step.api);
+      if (range === undefined) this.#unsupported.add(this.#apis.get(step.api)!.request.name.replace("Request", ""));
       else await this.#runStep(step, range);
     }
   }
@@ -172,9 +172,9 @@ class Comparison {
       let kafka = await settled(this.#kafka, api, version, step);
       let unexpected = this.#unexpected(step, kafka, ours);
       if (step.isRead !== true) this.#changedMs = Date.now();
-      while (unexpected.length > 0 && step.isRead === true && Date.now() < this.#changedMs + LEARN_MS_MAX) {
-        await new Promise((resolve) => setTimeout(resolve, LEARN_STEP_MS));
-        kafka = await this.#kafka.ask(api, version, step);
+      while (unexpected.length > 0 && step.isRead === true && Date.now() < this.#changedMs + PROPAGATION_MS_MAX) {
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        kafka = await this.#kafka.send(api, version, step);
         unexpected = this.#unexpected(step, kafka, ours);
       }
       this.#kafka.keep(step, kafka, version);
@@ -184,42 +184,54 @@ class Comparison {
     }
   }
 
-  /** Versions that nobody serves, keys that nobody knows, bodies that end too early: whether the connection is closed. */
+  /** Compares whether the connection is closed on unsupported versions, unknown API keys and malformed bodies. */
   async runBadFrames(): Promise<void> {
-    const nothing = new Uint8Array();
-    for (const [key, [min, max]] of this.#served) {
+    const emptyBody = new Uint8Array();
+    for (const [key, [min, max]] of this.#supported) {
       const { request } = this.#apis.get(key)!;
       const name = request.name.replace("Request", "");
-      await this.#rawAsk(`${name} v${max + 1}, which there is not`, key, max + 1, true, nothing);
-      if (min > 0) await this.#rawAsk(`${name} v${min - 1}, which there is not`, key, min - 1, false, nothing);
+      await this.#compareRaw(`${name} v${max + 1}, unsupported`, key, max + 1, true, emptyBody);
+      if (min > 0) await this.#compareRaw(`${name} v${min - 1}, unsupported`, key, min - 1, false, emptyBody);
       for (let version = min; version <= max; version += 1) {
         const flexible = isFlexible(request, version);
-        await this.#rawAsk(`${name} v${version} without a body`, key, version, flexible, nothing);
-        await this.#rawAsk(`${name} v${version} of bytes 0x7f`, key, version, flexible, new Uint8Array(40).fill(0x7f));
-        await this.#rawAsk(`${name} v${version} of bytes 0xff`, key, version, flexible, new Uint8Array(40).fill(0xff));
+        await this.#compareRaw(`${name} v${version} without a body`, key, version, flexible, emptyBody);
+        await this.#compareRaw(
+          `${name} v${version} filled with 0x7f`,
+          key,
+          version,
+          flexible,
+          new Uint8Array(40).fill(0x7f),
+        );
+        await this.#compareRaw(
+          `${name} v${version} filled with 0xff`,
+          key,
+          version,
+          flexible,
+          new Uint8Array(40).fill(0xff),
+        );
       }
     }
-    // Larger ones are native frames on our port.
-    for (const key of [93, 200, 20_000]) await this.#rawAsk(`an API ${key}`, key, 0, false, nothing);
+    // Sentinel would interpret larger keys as native protocol frames.
+    for (const key of [93, 200, 20_000]) await this.#compareRaw(`unknown API key ${key}`, key, 0, false, emptyBody);
   }
 
-  async #rawAsk(name: string, key: number, version: number, flexible: boolean, body: Uint8Array): Promise<void> {
+  async #compareRaw(name: string, key: number, version: number, flexible: boolean, body: Uint8Array): Promise<void> {
     const [kafka, ours] = await Promise.all(
-      [this.#kafka, this.#ours].map((peer) => peer.askRaw(key, version, flexible, body)),
+      [this.#kafka, this.#ours].map((peer) => peer.sendRaw(key, version, flexible, body)),
     );
     this.#count(name, kafka === ours ? [] : [{ path: "", kafka: kafka!, ours: ours! }]);
   }
 
   #unexpected(step: Step, kafka: Message | string, ours: Message | string): Difference[] {
     return differencesBetween(kafka, ours).filter((difference) =>
-      !EXPECTED_DIFFERENCES.some((row) => isExpected(row, step.name, difference))
+      !EXPECTED_DIFFERENCES.some((entry) => isExpected(entry, step.name, difference))
     );
   }
 
   #markUsed(step: Step, kafka: Message | string, ours: Message | string): void {
     for (const difference of differencesBetween(kafka, ours)) {
-      EXPECTED_DIFFERENCES.forEach((row, at) => {
-        if (isExpected(row, step.name, difference)) this.#used.add(at);
+      EXPECTED_DIFFERENCES.forEach((entry, at) => {
+        if (isExpected(entry, step.name, difference)) this.#used.add(at);
       });
     }
   }
@@ -236,14 +248,14 @@ class Comparison {
     }
   }
 
-  /** Rows of the table that nothing has needed. */
-  end(): void {
-    EXPECTED_DIFFERENCES.forEach((row, at) => {
+  /** Fails every expected difference that did not occur. */
+  finish(): void {
+    EXPECTED_DIFFERENCES.forEach((entry, at) => {
       if (this.#used.has(at)) return;
       this.failed += 1;
-      console.log(`FAILED  the table lists what does not differ: ${row.step} ${row.path} (${row.reason})`);
+      console.log(`FAILED  expected difference did not occur: ${entry.step} ${entry.path} (${entry.reason})`);
     });
-    if (this.#notServed.size > 0) console.log(`not compared, since not served: ${[...this.#notServed].join(", ")}`);
+    if (this.#unsupported.size > 0) console.log(`unsupported APIs, not compared: ${[...this.#unsupported].join(", ")}`);
     console.log(`${EXPECTED_DIFFERENCES.length} expected differences`);
   }
 }
@@ -257,10 +269,10 @@ async function compareWith(kafka: RunningKafka, cache: string): Promise<number> 
   const [host, port] = broker.kafka.split(":") as [string, string];
   const peers = [new Peer(kafka.host, kafka.port), new Peer(host, Number(port))] as const;
   const comparison = new Comparison(loadApiDefinitions(kafka.libraries, cache), ...peers);
-  await comparison.learnVersions();
+  await comparison.negotiateVersions();
   for (const script of SCRIPTS) await comparison.run(script);
   await comparison.runBadFrames();
-  comparison.end();
+  comparison.finish();
   for (const peer of peers) peer.close();
   console.log(`${comparison.passed} passed, ${comparison.failed} failed`);
   return comparison.failed === 0 ? 0 : 1;

@@ -1,4 +1,4 @@
-/** segmentio/kafka-go: a program of ours built on it. */
+/** Verifies compatibility with segmentio/kafka-go. */
 import { CODECS } from "../clients/checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { runSuite } from "./suite.mjs";

@@ -1,10 +1,13 @@
-/** Kafka's ConsumerGroupCommand, as administrators use it: to see groups, move their offsets, and delete both. */
+/**
+ * Checks Kafka's ConsumerGroupCommand: listing and describing groups, resetting offsets, and deleting offsets and
+ * groups.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import process from "node:process";
 import { ROOT } from "../../tools/paths.mjs";
-import { equal, freshName, hold, numbered, until } from "../clients/checks.mjs";
+import { ensure, equal, freshName, numbered, until } from "../clients/checks.mjs";
 
 const TOOLS = "org.apache.kafka.tools";
 const COMMAND = `${TOOLS}.consumer.group.ConsumerGroupCommand`;
@@ -13,7 +16,10 @@ const PARTITIONS = 3;
 
 export const linesOf = (text) => text.split("\n").filter((line) => line !== "");
 
-/** A table that the tool prints, as an object a row. Its columns are as wide as what is in them; an empty one is "". */
+/**
+ * Parses a table printed by the tool into one object per row. Column widths vary with the content. A missing cell is
+ * "".
+ */
 function rowsOf(text) {
   const lines = linesOf(text);
   const at = lines.findIndex((line) => /^(?:GROUP|TOPIC)\s/.test(line));
@@ -25,7 +31,7 @@ function rowsOf(text) {
   });
 }
 
-/** What the checks of one run work with: a topic of known records, a group that has read them, and the tool. */
+/** The fixture for one run: topics with known records, a group that has consumed them, and the tool. */
 class GroupTools {
   topic = freshName("tools-group");
   other = freshName("tools-other");
@@ -42,10 +48,13 @@ class GroupTools {
     return this.#tool(COMMAND, [...this.#at, ...args]);
   }
 
-  /** What it says where it does not do what it was asked; it ends with 0 after some of that, and with 1 after other. */
-  async refusal(args) {
+  /**
+   * Runs a command that must fail and returns its output. The exit code is ignored, because the tool exits with 0 on
+   * some errors.
+   */
+  async expectFailure(args) {
     const text = await this.command(args).catch(({ message }) => message);
-    hold(/Error|does not exist|failed/i.test(text), `${args.join(" ")} was done: ${text}`);
+    ensure(/Error|does not exist|failed/i.test(text), `${args.join(" ")} unexpectedly succeeded: ${text}`);
     return text;
   }
 
@@ -61,7 +70,7 @@ class GroupTools {
     }
   }
 
-  /** The partitions that the group has offsets of, by the tool. */
+  /** Returns the tool's rows for the partitions of `topic` in which the group has committed offsets. */
   async offsets(topic = this.topic) {
     const rows = rowsOf(await this.command(["--describe", "--group", this.group, "--offsets"]));
     return rows.filter(({ TOPIC }) => TOPIC === topic)
@@ -73,14 +82,14 @@ class GroupTools {
     return (await this.offsets(topic)).reduce((total, row) => total + Number(row[column]), 0);
   }
 
-  /** Moves the offsets; what the tool says that they are now, by partition. */
+  /** Resets the offsets and returns the new offsets that the tool reports, by partition. */
   async reset(how, { scope = this.topic, mode = "--execute" } = {}) {
     const text = await this.command(["--reset-offsets", "--group", this.group, "--topic", scope, ...how, mode]);
     const rows = rowsOf(text).filter(({ GROUP, TOPIC }) => GROUP === this.group && TOPIC === this.topic);
     return Object.fromEntries(rows.map((row) => [row.PARTITION, Number(row["NEW-OFFSET"])]).sort());
   }
 
-  /** What the group has, in the form of `reset`. */
+  /** Returns the committed offsets, in the same format as `reset`. */
   async current() {
     return Object.fromEntries((await this.offsets()).map((row) => [row.PARTITION, Number(row["CURRENT-OFFSET"])]));
   }
@@ -91,15 +100,15 @@ const total = (offsets) => Object.values(offsets).reduce((sum, offset) => sum + 
 export async function groupCommandChecks(check, tool, at, address) {
   const groups = new GroupTools(tool, at);
   await groups.create();
-  await check("group", "ConsumerGroupCommand: list and describe, all forms", () => describeEmpty(groups));
-  await check("group", "ConsumerGroupCommand: --reset-offsets, each way", () => resetEachWay(groups));
-  await check("group", "ConsumerGroupCommand: a group with a member", () => withMember(groups, address));
+  await check("group", "ConsumerGroupCommand: all variants of --list and --describe", () => describeEmpty(groups));
+  await check("group", "ConsumerGroupCommand: every --reset-offsets strategy", () => resetWithEachStrategy(groups));
+  await check("group", "ConsumerGroupCommand: a group with an active member", () => withMember(groups, address));
   await check("group", "ConsumerGroupCommand: --delete-offsets and --delete", () => deleteAll(groups));
 }
 
 async function describeEmpty(groups) {
   const { group } = groups;
-  hold(linesOf(await groups.command(["--list"])).includes(group), "not listed");
+  ensure(linesOf(await groups.command(["--list"])).includes(group), "not listed");
   for (const [column, value] of [["STATE", "Empty"], ["TYPE", "Classic"]]) {
     const rows = rowsOf(await groups.command(["--list", `--${column.toLowerCase()}`]));
     equal(rows.find(({ GROUP }) => GROUP === group)?.[column], value, column);
@@ -109,19 +118,19 @@ async function describeEmpty(groups) {
   equal(await groups.sum("LAG"), 0, "lag");
   const [state] = rowsOf(await groups.command(["--describe", "--group", group, "--state", "--verbose"]));
   equal(state?.GROUP, group, "the row of --state");
-  hold(Object.values(state).includes("Empty"), `the state: ${JSON.stringify(state)}`);
+  ensure(Object.values(state).includes("Empty"), `the state: ${JSON.stringify(state)}`);
   equal(rowsOf(await groups.command(["--describe", "--group", group, "--members", "--verbose"])), [], "members");
-  const missing = await groups.refusal(["--describe", "--group", `${group}-none`]);
-  hold(missing.includes("GroupIdNotFoundException"), `a group that is not there: ${missing}`);
+  const missing = await groups.expectFailure(["--describe", "--group", `${group}-none`]);
+  ensure(missing.includes("GroupIdNotFoundException"), `unknown group: ${missing}`);
 }
 
-async function resetEachWay(groups) {
+async function resetWithEachStrategy(groups) {
   const zero = { 0: 0, 1: 0, 2: 0 };
   const ends = await groups.current();
-  // What is not executed is told and not done.
+  // A dry run reports the new offsets without committing them.
   equal(await groups.reset(["--to-earliest"], { mode: "--dry-run" }), zero, "--dry-run");
   equal(await groups.current(), ends, "after --dry-run");
-  const moves = [
+  const resets = [
     [["--to-earliest"], zero],
     [["--to-latest"], ends],
     [["--shift-by", "-7"], Object.fromEntries(Object.entries(ends).map(([at, end]) => [at, end - 7]))],
@@ -129,74 +138,77 @@ async function resetEachWay(groups) {
     [["--shift-by", "-1000000"], zero],
     [["--to-offset", "5"], { 0: 5, 1: 5, 2: 5 }],
     [["--to-offset", "1000000"], ends],
-    // All records are younger than a day, none is younger than now or than the year 2100.
+    // All records are less than a day old, and none is newer than now or the year 2100.
     [["--by-duration", "P1D"], zero],
     [["--by-duration", "PT0S"], ends],
     [["--to-datetime", "2000-01-01T00:00:00.000"], zero],
     [["--to-datetime", "2100-01-01T00:00:00.000"], ends],
     [["--to-current"], ends],
   ];
-  for (const [how, wanted] of moves) {
-    equal(await groups.reset(how), wanted, how.join(" "));
-    equal(await groups.current(), wanted, `described after ${how.join(" ")}`);
+  for (const [how, expected] of resets) {
+    equal(await groups.reset(how), expected, how.join(" "));
+    equal(await groups.current(), expected, `described after ${how.join(" ")}`);
   }
-  // One partition alone; the others stay.
+  // Resetting one partition leaves the others unchanged.
   await groups.reset(["--to-earliest"], { scope: `${groups.topic}:1` });
   equal(await groups.current(), { ...ends, 1: 0 }, "one partition");
-  equal(await groups.sum("LAG"), ends[1], "its lag");
+  equal(await groups.sum("LAG"), ends[1], "lag after resetting one partition");
   equal(await groups.sum("LAG", groups.other), 0, "the other topic's lag");
   const file = await groups.command([
     ...["--reset-offsets", "--group", groups.group, "--topic", groups.topic, "--to-latest", "--export"],
   ]);
-  hold(linesOf(file).some((line) => /^"?tools-group\S*"?,0,\d+$/.test(line)), `--export: ${file}`);
+  ensure(linesOf(file).some((line) => /^"?tools-group\S*"?,0,\d+$/.test(line)), `--export: ${file}`);
   await groups.reset(["--to-earliest"]);
-  equal(await groups.sum("LAG"), total(ends), "the lag at the end");
+  equal(await groups.sum("LAG"), total(ends), "final lag");
 }
 
-/** Beside a member that lives: what it has is shown, and nothing of what is its own is moved or deleted. */
+/** Checks that an active member's assignment is shown, and that its group and offsets cannot be reset or deleted. */
 async function withMember(groups, address) {
   const { group, topic } = groups;
   const program = join(ROOT, "test/clients/group_member.mjs");
   const member = spawn(process.execPath, [program, address, topic, group], { stdio: ["ignore", "pipe", "pipe"] });
   let lines = "";
   member.stdout.on("data", (chunk) => lines += chunk);
-  const ended = once(member, "exit");
+  const exited = once(member, "exit");
   try {
     await until(
       () => linesOf(lines).length >= RECORDS,
       () => `${linesOf(lines).length} of ${RECORDS} records are read`,
     );
     const [state] = rowsOf(await groups.command(["--describe", "--group", group, "--state", "--verbose"]));
-    hold(Object.values(state).includes("Stable") && Object.values(state).includes("range"), JSON.stringify(state));
+    ensure(Object.values(state).includes("Stable") && Object.values(state).includes("range"), JSON.stringify(state));
     const [one, ...others] = rowsOf(await groups.command(["--describe", "--group", group, "--members", "--verbose"]));
     equal(others, [], "other members");
     equal([one["CLIENT-ID"], one["#PARTITIONS"]], ["group-member", String(PARTITIONS)], "the member");
-    equal(one["CURRENT-ASSIGNMENT"], `${topic}:0,1,2`, "its assignment");
+    equal(one["CURRENT-ASSIGNMENT"], `${topic}:0,1,2`, "the member's assignment");
     for (const row of await groups.offsets()) {
-      equal([row["CONSUMER-ID"], row["CLIENT-ID"]], [one["CONSUMER-ID"], "group-member"], "who has a partition");
+      equal([row["CONSUMER-ID"], row["CLIENT-ID"]], [one["CONSUMER-ID"], "group-member"], "partition owner");
     }
     const toEarliest = ["--reset-offsets", "--group", group, "--topic", topic, "--to-earliest", "--execute"];
-    const moved = await groups.refusal(toEarliest);
-    hold(/inactive.*Stable/.test(moved), `--reset-offsets: ${moved}`);
-    const deleted = await groups.refusal(["--delete", "--group", group]);
-    hold(deleted.includes("GroupNotEmptyException"), `--delete: ${deleted}`);
-    const subscribed = await groups.refusal(["--delete-offsets", "--group", group, "--topic", topic]);
-    hold(/subscribed/.test(subscribed), `--delete-offsets: ${subscribed}`);
+    const resetOutput = await groups.expectFailure(toEarliest);
+    ensure(/inactive.*Stable/.test(resetOutput), `--reset-offsets: ${resetOutput}`);
+    const deleted = await groups.expectFailure(["--delete", "--group", group]);
+    ensure(deleted.includes("GroupNotEmptyException"), `--delete: ${deleted}`);
+    const subscribed = await groups.expectFailure(["--delete-offsets", "--group", group, "--topic", topic]);
+    ensure(/subscribed/.test(subscribed), `--delete-offsets: ${subscribed}`);
   } finally {
     member.kill("SIGTERM");
-    await ended;
+    await exited;
   }
-  equal(await groups.sum("LAG"), 0, "the lag when it has left");
+  equal(await groups.sum("LAG"), 0, "lag after the member left");
 }
 
 async function deleteAll(groups) {
   const { group, topic, other } = groups;
   const deleted = await groups.command(["--delete-offsets", "--group", group, "--topic", topic]);
   equal(rowsOf(deleted).map(({ STATUS }) => STATUS), ["Successful", "Successful", "Successful"], "--delete-offsets");
-  equal((await groups.offsets()).length, 0, "offsets that are left");
+  equal((await groups.offsets()).length, 0, "remaining offsets");
   equal(await groups.sum("CURRENT-OFFSET", other), RECORDS, "the other topic's offsets");
   const text = await groups.command(["--delete", "--group", group]);
-  hold(text.includes("Deletion of requested consumer groups"), text);
-  hold(!linesOf(await groups.command(["--list"])).includes(group), "still listed");
-  hold((await groups.refusal(["--delete", "--group", group])).includes("GroupIdNotFoundException"), "deleted again");
+  ensure(text.includes("Deletion of requested consumer groups"), text);
+  ensure(!linesOf(await groups.command(["--list"])).includes(group), "still listed");
+  ensure(
+    (await groups.expectFailure(["--delete", "--group", group])).includes("GroupIdNotFoundException"),
+    "deleting the group again did not fail with GroupIdNotFoundException",
+  );
 }

@@ -1,4 +1,4 @@
-/** Apache Kafka's programs, from its jars in the cache. */
+/** Runs Apache Kafka's programs from the jars in the cache. */
 import { spawn, spawnSync } from "node:child_process";
 import { kafkaLibraries, KafkaUnavailable, mavenLibraries } from "../../bench/peers/kafka_libraries.mjs";
 import { CannotRun } from "./suite.mjs";
@@ -34,13 +34,15 @@ function classPathOf(download) {
   return `${libraries}/*`;
 }
 
-/** Small heaps and one compiler: these JVMs live for seconds. */
+/** A small heap and only the C1 compiler, because these JVMs run for a few seconds. */
 export const JAVA_FLAGS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"];
 
-/** Its Java port starts from −1, so that it complains about every segment that does not start at 0. */
-const KNOWN_COMPLAINT = /^Non-consecutive offsets in .*\n(?: *-1 is followed by \d+\n?)+/gm;
+/**
+ * The Java version of DumpLogSegments starts from offset −1, so it warns about every segment that does not start at 0.
+ */
+const KNOWN_WARNING = /^Non-consecutive offsets in .*\n(?: *-1 is followed by \d+\n?)+/gm;
 
-/** What Kafka's DumpLogSegments prints; it exits with 0 whatever it finds. */
+/** Runs Kafka's DumpLogSegments and returns its output. The tool always exits with 0. */
 export function dumpLogSegments(classPath, args) {
   return new Promise((resolve, reject) => {
     const command = [...JAVA_FLAGS, "-cp", classPath, "org.apache.kafka.tools.DumpLogSegments", ...args];
@@ -55,10 +57,10 @@ export function dumpLogSegments(classPath, args) {
   });
 }
 
-/** The first thing in a dump that is not as Kafka wants it, or null. */
-export function faultInDump({ stdout, stderr }) {
-  const complaint = stderr.replace(KNOWN_COMPLAINT, "").trim();
-  if (complaint !== "") return complaint.split("\n").slice(0, 3).join(" | ");
+/** Returns the first problem reported in a dump, or null. */
+export function problemInDump({ stdout, stderr }) {
+  const warning = stderr.replace(KNOWN_WARNING, "").trim();
+  if (warning !== "") return warning.split("\n").slice(0, 3).join(" | ");
   const bad = stdout.split("\n").find((line) =>
     /isvalid: false|invalid bytes at the end of|Mismatch|mismatch|not found|out of order/.test(line)
   );

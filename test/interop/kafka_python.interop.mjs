@@ -1,4 +1,4 @@
-/** kafka-python, the Kafka client in pure Python. */
+/** Verifies compatibility with kafka-python, the pure-Python Kafka client. */
 import { join } from "node:path";
 import { ROOT } from "../../tools/paths.mjs";
 import { CODECS } from "../clients/checks.mjs";

@@ -1,6 +1,6 @@
 /**
- * Our declarations of Kafka's messages say what Kafka's own definitions say: those that lie in its jars, one check for
- * each schema.
+ * Verifies that Sentinel's declarations of Kafka's messages match the definitions in Kafka's jars, with one check per
+ * schema.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -17,7 +17,7 @@ import {
 import { kafkaClassPath } from "./kafka_libraries.mjs";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
-/** The jars that have definitions of what we declare: APIs, records of internal topics, the producer snapshot. */
+/** The jars that define the declared schemas: APIs, records of internal topics, and the producer snapshot. */
 const JARS = /^kafka-(?:clients|group-coordinator|storage)-[\d.]+\.jar$/;
 
 function unpack(libraries: string, folder: string): string[] {
@@ -33,7 +33,7 @@ function unpack(libraries: string, folder: string): string[] {
   return readdirSync(folder).map((name) => join(folder, name));
 }
 
-/** Prints a line for each schema; the number of those that differ. */
+/** Prints a line for each schema and returns the number of schemas that differ. */
 function compare(files: readonly string[]): number {
   const defined = new Map<string, Definition>();
   for (const file of files) {
@@ -43,12 +43,12 @@ function compare(files: readonly string[]): number {
   let failed = 0;
   for (const schema of DECLARED_SCHEMAS) {
     const definition = defined.get(schema.name);
-    const faults = definition === undefined
+    const mismatches = definition === undefined
       ? ["Kafka's jars do not define it"]
       : differences(describeDefinition(definition), describeSchema(schema));
-    console.log(`${faults.length === 0 ? "ok    " : "FAILED"}  ${schema.name}`);
-    for (const fault of faults) console.log(`        ${fault}`);
-    if (faults.length > 0) failed += 1;
+    console.log(`${mismatches.length === 0 ? "ok    " : "FAILED"}  ${schema.name}`);
+    for (const mismatch of mismatches) console.log(`        ${mismatch}`);
+    if (mismatches.length > 0) failed += 1;
   }
   return failed;
 }

@@ -1,8 +1,8 @@
-/** Kafka's own command-line tools, as administrators run them. */
+/** Verifies compatibility with Kafka's command-line tools. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { IS_CLUSTER } from "../clients/broker_process.mjs";
-import { equal, freshName, hold, numbered, until } from "../clients/checks.mjs";
+import { ensure, equal, freshName, numbered, until } from "../clients/checks.mjs";
 import { groupCommandChecks, linesOf } from "./kafka_group_tools.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { install, runSuite } from "./suite.mjs";
@@ -21,21 +21,21 @@ function checksOf(clientRun) {
 
 async function topicTools(check, tool, at) {
   const topic = freshName("tools-topic");
-  await check("admin", "TopicCommand: create, list, describe, grow, refuse a second", async () => {
+  await check("admin", "TopicCommand: create, list, describe, add partitions, reject a duplicate", async () => {
     const config = ["--config", "retention.ms=123456"];
     await tool("TopicCommand", [...at, "--create", "--topic", topic, "--partitions", "3", ...config]);
-    hold(linesOf(await tool("TopicCommand", [...at, "--list"])).includes(topic), "not listed");
+    ensure(linesOf(await tool("TopicCommand", [...at, "--list"])).includes(topic), "not listed");
     await tool("TopicCommand", [...at, "--alter", "--topic", topic, "--partitions", "5"]);
     const text = await tool("TopicCommand", [...at, "--describe", "--topic", topic]);
-    hold(
+    ensure(
       /PartitionCount: 5\b/.test(text) && /ReplicationFactor: (\d+)/.exec(text)[1] === (IS_CLUSTER ? "3" : "1"),
       text,
     );
-    hold(/Configs: .*retention.ms=123456/.test(text), text);
+    ensure(/Configs: .*retention.ms=123456/.test(text), text);
     equal(
       linesOf(text).filter((line) => /Partition: \d+\s+Leader: \d+/.test(line)).length,
       5,
-      "lines of partitions",
+      "partition lines",
     );
     await tool("TopicCommand", [...at, "--create", "--topic", topic], { code: 1 });
     await tool("TopicCommand", [...at, "--create", "--if-not-exists", "--topic", topic]);
@@ -43,15 +43,15 @@ async function topicTools(check, tool, at) {
   await check("admin", "ConfigCommand: describe, set, delete", async () => {
     const entity = ["--entity-type", "topics", "--entity-name", topic];
     const describe = () => tool("kafka.admin.ConfigCommand", [...at, ...entity, "--describe"]);
-    hold((await describe()).includes("retention.ms=123456"), "the value at the start");
+    ensure((await describe()).includes("retention.ms=123456"), "the initial value is missing");
     await tool("kafka.admin.ConfigCommand", [...at, ...entity, "--alter", "--add-config", "retention.ms=654321"]);
-    hold((await describe()).includes("retention.ms=654321"), "the new value");
+    ensure((await describe()).includes("retention.ms=654321"), "the new value is missing");
     await tool("kafka.admin.ConfigCommand", [...at, ...entity, "--alter", "--delete-config", "retention.ms"]);
-    hold(!(await describe()).includes("retention.ms=654321"), "the value after its deletion");
+    ensure(!(await describe()).includes("retention.ms=654321"), "the deleted value is still set");
     const broker = ["--entity-type", "brokers", "--entity-name", "1", "--all"];
-    hold(
+    ensure(
       (await tool("kafka.admin.ConfigCommand", [...at, ...broker, "--describe"])).includes("log.retention"),
-      "the broker's",
+      "the broker configs are missing",
     );
     await tool("TopicCommand", [...at, "--delete", "--topic", topic]);
   });
@@ -73,10 +73,10 @@ async function clusterTools(check, tool, at) {
         "--partition",
         "0",
       ]);
-      hold(elected.includes(`Valid replica already elected for partitions ${topic}-0`), elected);
-      const moves = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...at, "--list"]);
-      hold(moves.includes("No partition reassignments found."), moves);
-      hold(/Cluster ID: \S{22}/.test(await tool("ClusterTool", ["cluster-id", ...at])), "no cluster id");
+      ensure(elected.includes(`Valid replica already elected for partitions ${topic}-0`), elected);
+      const reassignments = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...at, "--list"]);
+      ensure(reassignments.includes("No partition reassignments found."), reassignments);
+      ensure(/Cluster ID: \S{22}/.test(await tool("ClusterTool", ["cluster-id", ...at])), "no cluster id");
       equal((await tool("ClientMetricsCommand", [...at, "--list"])).trim(), "", "client metrics");
     },
   );
@@ -84,14 +84,16 @@ async function clusterTools(check, tool, at) {
     const file = join(process.env.SENTINEL_INTEROP_CACHE, `${topic}.json`);
     writeFileSync(file, JSON.stringify({ version: 1, partitions: [{ topic, partition: 0, replicas: [1] }] }));
     const reassign = [...at, "--reassignment-json-file", file];
-    const begun = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--execute"]);
-    hold(begun.includes(`Successfully started partition reassignment for ${topic}-0`), begun);
+    const started = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--execute"]);
+    ensure(started.includes(`Successfully started partition reassignment for ${topic}-0`), started);
     const verify = () => tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--verify"]);
-    if (IS_CLUSTER) await until(async () => !(await verify()).includes("still in progress"), "it has moved");
-    const ended = await verify();
-    hold(ended.includes(`Reassignment of partition ${topic}-0 is completed.`), ended);
+    if (IS_CLUSTER) {
+      await until(async () => !(await verify()).includes("still in progress"), "the reassignment completes");
+    }
+    const verified = await verify();
+    ensure(verified.includes(`Reassignment of partition ${topic}-0 is completed.`), verified);
   });
-  await check("admin", "ConfigCommand: what is wrong is refused, quotas are none", async () => {
+  await check("admin", "ConfigCommand: invalid changes are rejected, and no quotas are listed", async () => {
     const ofTopic = [...at, "--entity-type", "topics", "--entity-name", topic];
     await tool("kafka.admin.ConfigCommand", [...ofTopic, "--alter", "--add-config", "retention.ms=x"], { code: 1 });
     const ofBroker = [...at, "--entity-type", "brokers", "--entity-name", "1"];
@@ -99,7 +101,7 @@ async function clusterTools(check, tool, at) {
     const quotas = await tool("kafka.admin.ConfigCommand", [...at, "--entity-type", "clients", "--describe"]);
     equal(quotas.trim(), "", "quotas");
   });
-  await check("admin", "AclCommand: there is no authorizer", async () => {
+  await check("admin", "AclCommand: fails when no authorizer is configured", async () => {
     await tool("AclCommand", [...at, "--list"], { code: 1 });
     await tool("TopicCommand", [...at, "--delete", "--topic", topic]);
   });
@@ -146,13 +148,16 @@ async function recordTools(check, tool, at) {
   });
   await check("admin", "GetOffsetShell and DeleteRecordsCommand", async () => {
     const offsets = async (time) => (await tool("GetOffsetShell", [...at, "--topic", topic, "--time", time])).trim();
-    equal(await offsets("latest"), `${topic}:0:100`, "the end");
+    equal(await offsets("latest"), `${topic}:0:100`, "end offset");
     const partitions = [{ topic, partition: 0, offset: 40 }];
     const file = join(process.env.SENTINEL_INTEROP_CACHE, `${topic}.json`);
     writeFileSync(file, JSON.stringify({ version: 1, partitions }));
-    hold((await tool("DeleteRecordsCommand", [...at, "--offset-json-file", file])).includes("low_watermark: 40"), "40");
+    ensure(
+      (await tool("DeleteRecordsCommand", [...at, "--offset-json-file", file])).includes("low_watermark: 40"),
+      "40",
+    );
     rmSync(file);
-    equal(await offsets("earliest"), `${topic}:0:40`, "the start");
+    equal(await offsets("earliest"), `${topic}:0:40`, "start offset");
   });
   await check("offsets by time", "GetOffsetShell", async () => {
     const at0 = (await tool("GetOffsetShell", [...at, "--topic", topic, "--time", "0"])).trim();
@@ -164,12 +169,12 @@ async function recordTools(check, tool, at) {
   });
   await check("admin", "BrokerApiVersionsCommand and LogDirsCommand", async () => {
     const text = await tool("BrokerApiVersionsCommand", at);
-    hold(/Produce\(0\): 0 to \d+ \[usable: \d+\]/.test(text), text.slice(0, 300));
+    ensure(/Produce\(0\): 0 to \d+ \[usable: \d+\]/.test(text), text.slice(0, 300));
     equal(
       linesOf(text).filter((line) => /UNSUPPORTED/.test(line) && /\((?:[0-3]|8|9|1[0-689]|2[0-2])\)/.test(line)),
       [],
     );
-    hold(
+    ensure(
       (await tool("LogDirsCommand", [...at, "--describe", "--topic-list", topic])).includes(`${topic}-0`),
       "log dirs",
     );
@@ -180,13 +185,13 @@ async function groupTools(check, tool, at, classPath) {
   const [topic, group] = [freshName("tools-group"), freshName("tools-group")];
   await tool("TopicCommand", [...at, "--create", "--topic", topic, "--partitions", "1"]);
   await check("idempotent", "VerifiableProducer: 5,000 acknowledged records", async () => {
-    // It tells of the last acknowledgements while the JVM ends.
+    // Run it in its own JVM, because it reports the last acknowledgements during JVM shutdown.
     const args = [...at, "--topic", topic, "--max-messages", "5000", "--acks", "-1"];
     const text = install("java", [...JAVA_FLAGS, "-cp", classPath, `${TOOLS}.VerifiableProducer`, ...args]);
     const acknowledged = linesOf(text).filter((line) => line.includes('"producer_send_success"'));
     equal(acknowledged.length, 5000, "acknowledged");
   });
-  await check("group", "VerifiableConsumer reads and commits them", async () => {
+  await check("group", "VerifiableConsumer: consumes and commits 5,000 records", async () => {
     const args = [...at, "--topic", topic, "--group-id", group, "--max-messages", "5000", "--session-timeout", "10000"];
     const events = linesOf(await tool("VerifiableConsumer", [...args, "--reset-policy", "earliest"]))
       .filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
@@ -194,8 +199,11 @@ async function groupTools(check, tool, at, classPath) {
       (sum, { count }) => sum + count,
       0,
     );
-    hold(consumed >= 5000, `${consumed} are consumed`);
-    hold(events.filter(({ name }) => name === "offsets_committed").every(({ success }) => success), "a commit failed");
+    ensure(consumed >= 5000, `only ${consumed} records were consumed`);
+    ensure(
+      events.filter(({ name }) => name === "offsets_committed").every(({ success }) => success),
+      "a commit failed",
+    );
   });
 }
 
@@ -207,10 +215,10 @@ async function performanceTools(check, tool, at, address) {
       const props = [`bootstrap.servers=${address}`, `compression.type=${codec}`, "acks=all"];
       const args = ["--topic", topic, "--num-records", "10000", "--record-size", "200", "--throughput", "-1"];
       const text = await tool("ProducerPerformance", [...args, "--command-property", ...props]);
-      hold(/10000 records sent/.test(text), text.slice(0, 300));
+      ensure(/10000 records sent/.test(text), text.slice(0, 300));
     });
   }
-  await check("codecs", "ConsumerPerformance reads all five", async () => {
+  await check("codecs", "ConsumerPerformance reads all five codecs", async () => {
     const text = await tool("ConsumerPerformance", [
       ...at,
       "--topic",
@@ -221,12 +229,12 @@ async function performanceTools(check, tool, at, address) {
       "20000",
     ]);
     const row = linesOf(text).at(-1).split(",").map((cell) => cell.trim());
-    hold(Number(row[4]) >= 50_000, text);
+    ensure(Number(row[4]) >= 50_000, text);
   });
-  await check("produce", "EndToEndLatency: 200 records there and back", async () => {
+  await check("produce", "EndToEndLatency: 200 round trips", async () => {
     const args = ["--bootstrap-server", address, "--topic", topic, "--num-records", "200"];
     const text = await tool("EndToEndLatency", [...args, "--producer-acks", "all", "--record-size", "100"]);
-    hold(/Percentiles/.test(text), text.slice(0, 300));
+    ensure(/Percentiles/.test(text), text.slice(0, 300));
   });
 }
 

@@ -35,8 +35,7 @@ function installDebezium(cache: string): (...args: string[]) => Promise<string[]
   const libraries = mavenClassPath(cache, "debezium", join(PROGRAMS, "debezium.pom.xml"));
   const classes = join(cache, "debezium-classes");
   install("javac", ["-cp", libraries, "-d", classes, join(PROGRAMS, "DebeziumHistory.java")]);
-  return (...args) =>
-    linesOf("java", [...JAVA_FLAGS, "-cp", `${classes}:${libraries}`, "DebeziumHistory", ...args]);
+  return (...args) => linesOf("java", [...JAVA_FLAGS, "-cp", `${classes}:${libraries}`, "DebeziumHistory", ...args]);
 }
 
 async function restartLeaders(cluster: ClusterProcesses, admin: kafkajs.Admin): Promise<void> {

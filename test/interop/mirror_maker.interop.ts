@@ -1,6 +1,6 @@
 /**
- * Moving from Kafka: MirrorMaker 2 copies topics, settings, records and the offsets of groups from Apache Kafka to this
- * broker, with the files of `deploy/mirror-maker` that `docs/migrating-from-kafka.md` names. Then a group goes on here.
+ * Verifies the migration in `docs/migrating-from-kafka.md`. MirrorMaker 2, configured by `deploy/mirror-maker`, copies
+ * topics, configs, records and committed offsets from Apache Kafka to Sentinel. A group then resumes on Sentinel.
  *
  *   npm run test:interop -- mirror_maker
  */
@@ -21,14 +21,16 @@ import { cacheDirectory, CannotRun, install } from "./suite.mjs";
 
 const FOLDER = join(ROOT, "deploy/mirror-maker");
 const TOPIC = "orders";
-/** What transactions wrote: one that was committed, one that was taken back. */
+/** A topic with one committed and one aborted transaction. */
 const TRANSACTIONS = "payments";
 const PARTITIONS = 3;
 const RECORDS = 3_000;
-/** It has read everything. MirrorMaker may not know where a group goes on that has not. */
+/** A group that has consumed everything. MirrorMaker may be unable to translate the offsets of a lagging group. */
 const GROUP = "billing";
-/** Settings that the topic has in Kafka: some that work here, and some that are kept for the copy's sake. */
-const SETTINGS = {
+/**
+ * The topic's configs in Kafka. Some take effect in Sentinel, and others are only accepted so that the copy succeeds.
+ */
+const CONFIGS = {
   "retention.ms": "86400000",
   "min.insync.replicas": "1",
   "flush.messages": "1000",
@@ -46,7 +48,7 @@ function mirrorMaker(cache: string): string {
   return libraries;
 }
 
-/** The properties of `deploy/mirror-maker`, with the addresses of this run. */
+/** Returns the properties of `deploy/mirror-maker` with this run's addresses. */
 function propertiesFor(kafka: string, sentinel: string): string {
   const text = readFileSync(join(FOLDER, "mirror.properties"), "utf8");
   return text.replace(/^kafka\.bootstrap\.servers = .*$/m, `kafka.bootstrap.servers = ${kafka}`)
@@ -58,16 +60,16 @@ function clientOf(address: string): Kafka {
   return new Kafka({ brokers: [address], logLevel: logLevel.NOTHING, retry: { retries: 20 } });
 }
 
-/** What there is to move: a topic with settings and records, and two groups. */
+/** Creates the data to migrate: topics with configs and records, and a group with committed offsets. */
 async function fill(kafka: Kafka): Promise<void> {
   const admin = kafka.admin();
   await admin.connect();
-  const configEntries = Object.entries(SETTINGS).map(([name, value]) => ({ name, value }));
+  const configEntries = Object.entries(CONFIGS).map(([name, value]) => ({ name, value }));
   const topics = [
     { topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 1, configEntries },
     { topic: TRANSACTIONS, numPartitions: 1 },
   ];
-  // The wait of kafkajs fails when Kafka's broker has not yet heard of a topic from its controller.
+  // kafkajs's `waitForLeaders` fails if Kafka's broker has not yet learned of the topic from the controller.
   await admin.createTopics({ topics, waitForLeaders: false, timeout: WAIT_MS_MAX });
   for (const { topic } of topics) {
     await until(async () => (await endOffsets(kafka, topic)).length > 0, `${topic} has leaders`, WAIT_MS_MAX);
@@ -89,14 +91,13 @@ async function fill(kafka: Kafka): Promise<void> {
   await payer.disconnect();
   const offset = String(RECORDS / PARTITIONS);
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, offset }));
-  // A coordinator that has just been made takes a while before it takes offsets.
-  const isTaken = () =>
-    admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions }).then(() => true, () => false);
-  await until(isTaken, "the group has its offsets", WAIT_MS_MAX);
+  // A newly created coordinator takes a while to accept offset commits.
+  const tryCommit = () => admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions }).then(() => true, () => false);
+  await until(tryCommit, "the offsets are committed", WAIT_MS_MAX);
   await admin.disconnect();
 }
 
-/** Nothing while the group's coordinator does not answer. */
+/** Returns the group's committed offsets, or an empty list while its coordinator is unavailable. */
 async function committed(kafka: Kafka): Promise<number[]> {
   const admin = kafka.admin();
   await admin.connect();
@@ -112,16 +113,16 @@ async function committed(kafka: Kafka): Promise<number[]> {
   }
 }
 
-/** What the group is given when it goes on, until `count` records have come. */
+/** Resumes the group and returns the values that it consumes, once there are `count`. */
 async function resume(kafka: Kafka, count: number): Promise<string[]> {
-  const given: string[] = [];
+  const consumed: string[] = [];
   const consumer = kafka.consumer({ groupId: GROUP });
   await consumer.connect();
   await consumer.subscribe({ topics: [TOPIC] });
-  await consumer.run({ eachMessage: ({ message }) => Promise.resolve(void given.push(String(message.value))) });
+  await consumer.run({ eachMessage: ({ message }) => Promise.resolve(void consumed.push(String(message.value))) });
   try {
-    await until(() => given.length >= count, () => `${given.length} of ${count} records came`);
-    return given;
+    await until(() => consumed.length >= count, () => `${consumed.length} of ${count} records`);
+    return consumed;
   } finally {
     await consumer.disconnect();
   }
@@ -140,10 +141,10 @@ async function endOffsets(kafka: Kafka, topic: string): Promise<number[]> {
   }
 }
 
-async function settingsOf(kafka: Kafka): Promise<Record<string, string>> {
+async function configsOf(kafka: Kafka): Promise<Record<string, string>> {
   const admin = kafka.admin();
   await admin.connect();
-  const configNames = Object.keys(SETTINGS);
+  const configNames = Object.keys(CONFIGS);
   const { resources } = await admin.describeConfigs({
     includeSynonyms: false,
     resources: [{ type: 2, name: TOPIC, configNames }],
@@ -154,58 +155,58 @@ async function settingsOf(kafka: Kafka): Promise<Record<string, string>> {
   );
 }
 
-async function check(run: ClientRun, capability: string, what: string, hold: () => Promise<void>): Promise<void> {
+async function check(run: ClientRun, capability: string, what: string, body: () => Promise<void>): Promise<void> {
   try {
-    await hold();
+    await body();
     run.add("ok", capability, what);
   } catch (thrown) {
     run.add("failed", capability, `${what}: ${thrown instanceof Error ? thrown.message : thrown}`);
   }
 }
 
-async function move(run: ClientRun, source: Kafka, target: Kafka): Promise<void> {
+async function checkMirroring(run: ClientRun, source: Kafka, target: Kafka): Promise<void> {
   const each = Array.from({ length: PARTITIONS }, () => RECORDS / PARTITIONS);
-  await check(run, "produce", `${RECORDS} records in their partitions`, async () => {
+  await check(run, "produce", `${RECORDS} records are mirrored to their partitions`, async () => {
     let found: number[] = [];
     const isMirrored = async () => String(found = await endOffsets(target, TOPIC)) === String(each);
-    await until(isMirrored, () => `the partitions end at ${found}`, WAIT_MS_MAX);
+    await until(isMirrored, () => `all records; the end offsets are ${found}`, WAIT_MS_MAX);
   });
-  await check(run, "produce", "what was committed in a transaction, and nothing that was taken back", async () => {
+  await check(run, "produce", "committed transactions are mirrored, and aborted ones are not", async () => {
     let found: number[] = [];
     await until(
       async () => (found = await endOffsets(target, TRANSACTIONS))[0]! >= 2,
-      () => `it ends at ${found}`,
+      () => `the committed records; the end offset is ${found}`,
       WAIT_MS_MAX,
     );
-    equal(found, [2], "the end of the topic");
+    equal(found, [2], "end offset");
   });
-  await check(run, "admin", "the topic has its settings", async () => {
-    const found = await settingsOf(target);
-    for (const [name, value] of Object.entries(SETTINGS)) equal(found[name], value, name);
+  await check(run, "admin", "the topic configs are mirrored", async () => {
+    const found = await configsOf(target);
+    for (const [name, value] of Object.entries(CONFIGS)) equal(found[name], value, name);
   });
-  await check(run, "group", "a group that had read everything is at the end here too", async () => {
+  await check(run, "group", "the offsets of a caught-up group are translated to the end offsets", async () => {
     let found: number[] = [];
     const isMirrored = async () => String(found = await committed(target)) === String(each);
-    await until(isMirrored, () => `it is at ${found}, in Kafka at ${each}`, WAIT_MS_MAX);
-    equal(await committed(source), each, "what the group has in Kafka");
+    await until(isMirrored, () => `offsets ${each}, as in Kafka; they are ${found}`, WAIT_MS_MAX);
+    equal(await committed(source), each, "committed offsets in Kafka");
   });
 }
 
-/** The group reads on here, when MirrorMaker has gone. */
-async function changeOver(target: Kafka): Promise<void> {
+/** Checks that the group resumes on Sentinel after MirrorMaker has stopped. */
+async function cutOver(target: Kafka): Promise<void> {
   const producer = target.producer();
   await producer.connect();
   const values = numbered(10, RECORDS) as string[];
   await producer.send({ topic: TOPIC, messages: values.map((value) => ({ key: value, value })) });
   await producer.disconnect();
-  equal((await resume(target, values.length)).sort(), values, "what the group is given");
+  equal((await resume(target, values.length)).sort(), values, "records consumed by the group");
 }
 
 async function stop(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null) return;
-  const ended = new Promise((resolve) => child.on("exit", resolve));
+  const exited = new Promise((resolve) => child.on("exit", resolve));
   child.kill("SIGKILL");
-  await ended;
+  await exited;
 }
 
 async function main(): Promise<number> {
@@ -229,11 +230,11 @@ async function main(): Promise<number> {
     let log = "";
     mirror.stderr!.on("data", (chunk) => log = (log + chunk).slice(-20_000));
     try {
-      await move(run, source, target);
+      await checkMirroring(run, source, target);
     } finally {
       await stop(mirror);
     }
-    await check(run, "group", "the group goes on here with the next record", () => changeOver(target));
+    await check(run, "group", "the group resumes on Sentinel at the next record", () => cutOver(target));
     if (run.count("failed") > 0) console.log(log);
   } finally {
     await broker.stop();

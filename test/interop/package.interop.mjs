@@ -1,6 +1,6 @@
 /**
- * The npm package as its users get it: packed, installed into an empty folder, used by each test runner, and started by
- * npx. Under the oldest Node.js that it promises and under a newer one.
+ * Verifies the npm package as users get it: packed, installed into an empty folder, used from each test runner, and
+ * started with npx. Runs on the oldest supported Node.js version and on a newer one.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -30,7 +30,7 @@ async function check(title, body) {
   }
 }
 
-/** Runs a program to its end in `cwd`; throws with its output when it ends badly. */
+/** Runs a program to completion in `cwd`. Throws with its output if it fails. */
 function run(cwd, command, args, env = process.env) {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     cwd,
@@ -39,15 +39,18 @@ function run(cwd, command, args, env = process.env) {
     timeout: COMMAND_MS_MAX,
   });
   if (status === 0) return stdout;
-  throw new Error(`${command} ${args.join(" ")} ended with ${error?.message ?? status}\n${stdout}${stderr}`);
+  throw new Error(`${command} ${args.join(" ")} exited with ${error?.message ?? status}\n${stdout}${stderr}`);
 }
 
 function equal(found, wanted) {
   const [a, b] = [found, wanted].map((value) => JSON.stringify(value));
-  if (a !== b) throw new Error(`${a} in place of ${b}`);
+  if (a !== b) throw new Error(`expected ${b}, got ${a}`);
 }
 
-/** The runners, once. Projects lie below them, so that a project itself has nothing but our package. */
+/**
+ * Installs the test runners once. Projects are created below this folder, so that each has only Sentinel's package
+ * installed.
+ */
 function installRunners(cache) {
   const folder = join(cache, "package-runners");
   const wanted = JSON.stringify({ private: true, description: RUNNERS.join(" ") });
@@ -62,7 +65,7 @@ function installRunners(cache) {
   return folder;
 }
 
-/** Starts a broker and resolves once it has told its addresses; `stop` resolves to the exit code. */
+/** Starts a broker and resolves once it has written its ready file. `stop` resolves to the exit code. */
 async function startBroker(cwd, command, args, env) {
   const readyFile = join(cwd, "ready.json");
   rmSync(readyFile, { force: true });
@@ -71,20 +74,20 @@ async function startBroker(cwd, command, args, env) {
   let output = "";
   child.stdout.on("data", (chunk) => output += chunk);
   child.stderr.on("data", (chunk) => output += chunk);
-  const ended = new Promise((resolve) => child.on("close", resolve));
-  let isOver = false;
-  ended.then(() => isOver = true);
+  const exited = new Promise((resolve) => child.on("close", resolve));
+  let hasExited = false;
+  exited.then(() => hasExited = true);
   while (!existsSync(readyFile)) {
-    if (isOver) throw new Error(`The broker ended before it was ready\n${output}`);
+    if (hasExited) throw new Error(`The broker exited before it was ready\n${output}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   const ready = JSON.parse(readFileSync(readyFile, "utf8"));
   return {
     ...ready,
     stop: () => {
-      // npx starts the broker as a process of its own.
+      // npx starts the broker as a separate process.
       process.kill(ready.pid, "SIGTERM");
-      return ended;
+      return exited;
     },
   };
 }
@@ -95,8 +98,8 @@ async function checkProgram(project, env, data) {
   try {
     const body = JSON.stringify({ records: [{ value: "by fetch" }] });
     const headers = { "content-type": "application/json" };
-    const answer = await fetch(`${broker.http}/v1/topics/t/records`, { method: "POST", headers, body });
-    equal(answer.status, 200);
+    const response = await fetch(`${broker.http}/v1/topics/t/records`, { method: "POST", headers, body });
+    equal(response.status, 200);
     const more = ["-topic", "t", "-broker", broker.binary];
     run(project, "npx", [...npx, "produce", ...more, "-message", "by the command"], env);
     const read = run(project, "npx", [...npx, "consume", ...more, "-from-beginning", "-raw"], env);
@@ -125,7 +128,7 @@ async function checkUnderNode(major, runners, project) {
     run(project, node, [bin("jest/bin/jest.js"), ...args], env);
   });
   await check(
-    `${name}: npx ${NAME}, records by fetch and by its commands, a restart`,
+    `${name}: npx ${NAME} keeps records produced over HTTP and by the CLI across a restart`,
     () => checkProgram(project, env, `data-${major}`),
   );
 }
@@ -137,14 +140,14 @@ async function checkAll(cache) {
   try {
     writeFileSync(join(project, "package.json"), "{}");
     run(project, "npm", ["install", "--no-audit", "--no-fund", "--offline", tarball]);
-    await check("the package installs alone", () => {
+    await check("the package installs without dependencies", () => {
       equal(readdirSync(join(project, "node_modules")).filter((name) => !name.startsWith(".")), ["@sentinel-log"]);
     });
     cpSync(join(ROOT, "test/interop/programs/package"), project, { recursive: true });
     for (const major of NODE_MAJORS) await checkUnderNode(major, runners, project);
     await check("bun test", () => run(project, BUN, ["test", "--timeout=60000", "./bun.test.mjs"]));
     await check("deno test", () => run(project, DENO, ["test", "-A", "--no-check", "deno.test.mjs"]));
-    await check("its types, for modules and for CommonJS", () => {
+    await check("the type declarations work in ES modules and CommonJS", () => {
       const flags = [
         "--ignoreConfig",
         "--noEmit",
@@ -158,7 +161,7 @@ async function checkAll(cache) {
       ];
       run(project, process.execPath, [TSC, ...flags, "types.mts", "types.cts"]);
     });
-    await check("an older Node.js is told what is missing", () => {
+    await check("an unsupported Node.js version gets a clear error", () => {
       const old = spawnSync(nodeProgram(20), ["node_modules/.bin/sentinel"], { cwd: project, encoding: "utf8" });
       equal([old.status, /^Sentinel needs Node\.js 22\.18 or later; this is 20\./.test(old.stderr)], [1, true]);
     });

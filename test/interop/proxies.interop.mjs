@@ -1,4 +1,4 @@
-/** Proxies and balancers in front of the HTTP API, as Debian ships them: nginx, HAProxy and Caddy. */
+/** Verifies the HTTP API behind Debian's builds of nginx, HAProxy and Caddy. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -6,15 +6,19 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { startBroker } from "../clients/broker_process.mjs";
-import { equal, hold, until } from "../clients/checks.mjs";
+import { ensure, equal, until } from "../clients/checks.mjs";
 import { cacheDirectory, CannotRun, debianProgram, install } from "./suite.mjs";
 
-/** A record must pass in this time. Where a proxy collects or compresses, it never does. */
-const PASS_MS_MAX = 10_000;
+/**
+ * The deadline for a streamed record to pass through the proxy. A proxy that buffers or compresses the stream never
+ * delivers it.
+ */
+const DELIVERY_MS_MAX = 10_000;
 const NAME = "log.example";
 
 /**
- * Each with compression on for everything, and else as it comes. `config` is written to a file in the proxy's own folder.
+ * Each proxy has compression enabled for all content types, and defaults otherwise. `config` is written to a file in
+ * the proxy's temporary folder.
  */
 const PROXIES = [
   {
@@ -49,7 +53,7 @@ const PROXIES = [
     name: "haproxy",
     packages: ["haproxy", "liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1"],
     version: ["-v"],
-    // Its health check is GET in HTTP/1.0 without a Host; a server that fails it gets no request.
+    // HAProxy's health check is an HTTP/1.0 GET without a Host header. A server that fails it receives no requests.
     config: ({ port, upstream }) => `
       defaults
         mode http
@@ -114,7 +118,7 @@ async function freePort() {
   return port;
 }
 
-/** Starts a proxy in front of `upstream` and waits until requests pass it. */
+/** Starts a proxy in front of `upstream` and waits until it forwards requests. */
 async function startProxy(proxy, program, upstream) {
   const folder = mkdtempSync(join(tmpdir(), `sentinel-${proxy.name}-`));
   const port = await freePort();
@@ -126,18 +130,18 @@ async function startProxy(proxy, program, upstream) {
   for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (text) => output = (output + text).slice(-2_000));
   }
-  const ended = new Promise((resolve) => child.on("close", resolve));
+  const exited = new Promise((resolve) => child.on("close", resolve));
   const url = `http://127.0.0.1:${port}`;
   const stop = async () => {
     child.kill("SIGTERM");
     const timer = setTimeout(() => child.kill("SIGKILL"), 5_000);
-    await ended;
+    await exited;
     clearTimeout(timer);
     rmSync(folder, { recursive: true, force: true });
   };
   try {
     await until(async () => {
-      if (child.exitCode !== null) throw new Error(`ended: ${output}`);
+      if (child.exitCode !== null) throw new Error(`the proxy exited: ${output}`);
       return await fetch(`${url}/livez`).then((response) => response.ok, () => false);
     }, () => `a request through ${proxy.name}: ${output}`);
   } catch (error) {
@@ -157,43 +161,49 @@ async function post(url, path, body, headers = {}) {
   return await response.json();
 }
 
-/** Opens a stream through the proxy, then writes: the record must come while the stream stays open. */
+/** Opens a stream through the proxy, then produces. The record must arrive while the stream is still open. */
 async function checkStream(url, topic, accept) {
   await post(url, `/v1/topics/${topic}/records`, { value: "before" });
-  const leave = new AbortController();
-  const tooLate = setTimeout(() => leave.abort(new Error(`nothing came in ${PASS_MS_MAX} ms`)), PASS_MS_MAX);
+  const controller = new AbortController();
+  const timer = setTimeout(
+    () => controller.abort(new Error(`no record arrived within ${DELIVERY_MS_MAX} ms`)),
+    DELIVERY_MS_MAX,
+  );
   try {
     const response = await fetch(`${url}/v1/topics/${topic}/records?from=latest`, {
       headers: { accept, "accept-encoding": "gzip, zstd" },
-      signal: leave.signal,
+      signal: controller.signal,
     });
     let text = "";
     const reading = (async () => {
-      for await (const piece of response.body.pipeThrough(new TextDecoderStream())) {
-        text += piece;
+      for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
+        text += chunk;
         if (text.includes("while it is open")) return;
       }
       throw new Error(`the stream ended: ${text}`);
     })();
     await Promise.all([reading, post(url, `/v1/topics/${topic}/records`, { value: "while it is open" })]);
   } catch (error) {
-    throw leave.signal.aborted ? leave.signal.reason : error;
+    throw controller.signal.aborted ? controller.signal.reason : error;
   } finally {
-    clearTimeout(tooLate);
-    leave.abort();
+    clearTimeout(timer);
+    controller.abort();
   }
 }
 
 async function checkProxy(name, url, runtime) {
   const through = `${name}, broker on ${runtime}`;
   for (const accept of ["text/event-stream", "application/x-ndjson"]) {
-    await check(`${through}: ${accept} passes record by record`, () => checkStream(url, `${name}-stream`, accept));
+    await check(
+      `${through}: ${accept} is streamed without buffering`,
+      () => checkStream(url, `${name}-stream`, accept),
+    );
   }
-  await check(`${through}: a long poll is answered when a record comes`, async () => {
+  await check(`${through}: a long poll returns when a record arrives`, async () => {
     const topic = `/v1/topics/${name}-poll`;
     await post(url, `${topic}/records`, { value: "first" });
     const poll = fetch(`${url}${topic}/records?from=latest&wait=20`).then((response) => response.json());
-    // Until it waits, a record may be written too early for it; then the next one is for it.
+    // A record produced before the poll starts waiting is not returned, so keep producing until the poll returns.
     let hasResponded = false;
     const { records } = await Promise.race([
       poll.finally(() => hasResponded = true),
@@ -207,24 +217,24 @@ async function checkProxy(name, url, runtime) {
     ]);
     equal(records[0].value, "next", "the record");
   });
-  await check(`${through}: 5 MB go in and come out as they were`, async () => {
+  await check(`${through}: a 5 MB value round-trips unchanged`, async () => {
     const topic = `/v1/topics/${name}-raw`;
     const config = JSON.stringify({ config: { "max.message.bytes": "20971520" } });
     const headers = { "content-type": "application/json" };
     equal((await fetch(url + topic, { method: "PUT", headers, body: config })).status, 201, "PUT");
     const photo = Uint8Array.from({ length: 5_000_000 }, (_, at) => (at * 31) >> 3);
     equal((await fetch(`${url}${topic}/raw`, { method: "POST", body: photo })).status, 200, "POST");
-    const answer = await fetch(`${url}${topic}/records`, { headers: { accept: "application/octet-stream" } });
-    equal(answer.status, 200, "GET");
-    const bytes = Buffer.from(await answer.arrayBuffer());
+    const response = await fetch(`${url}${topic}/records`, { headers: { accept: "application/octet-stream" } });
+    equal(response.status, 200, "GET");
+    const bytes = Buffer.from(await response.arrayBuffer());
     equal(bytes.length, photo.length, "the length");
-    hold(Buffer.from(photo).equals(bytes), "other bytes came out");
+    ensure(Buffer.from(photo).equals(bytes), "the consumed bytes differ from the produced bytes");
   });
-  await check(`${through}: pages of the public name may write, others may not`, async () => {
+  await check(`${through}: writes are allowed from the public origin and rejected from others`, async () => {
     const write = (origin) =>
       fetch(`${url}/v1/topics/${name}-origin/raw`, { method: "POST", body: "x", headers: { origin } });
-    equal((await write(`https://${NAME}`)).status, 200, "the public name");
-    equal((await write("https://evil.example")).status, 403, "another one");
+    equal((await write(`https://${NAME}`)).status, 200, "status for the public origin");
+    equal((await write("https://evil.example")).status, 403, "status for another origin");
   });
 }
 
@@ -233,13 +243,13 @@ async function main() {
   const programs = PROXIES.map((proxy) => debianProgram(cache, proxy.name, proxy.packages));
   for (const [at, { name, version }] of PROXIES.entries()) {
     const text = install(programs[at].command, version, { env: programs[at].env });
-    console.log(`        ${name} ${/\d+\.\d+\.\d+/.exec(text)?.[0] ?? "of Debian"}`);
+    console.log(`        ${name} ${/\d+\.\d+\.\d+/.exec(text)?.[0] ?? "from Debian"}`);
   }
   for (const runtime of ["bun", "deno"]) {
     const broker = await startBroker(runtime, { args: ["--http-name", NAME] });
     try {
       for (const [at, proxy] of PROXIES.entries()) {
-        await check(`${proxy.name}, broker on ${runtime}: starts, and finds the broker healthy`, async () => {
+        await check(`${proxy.name}, broker on ${runtime}: starts and reports the broker as healthy`, async () => {
           const { url, stop } = await startProxy(proxy, programs[at], broker.http.replace("http://", ""));
           try {
             if (proxy.isHealthy !== undefined) await until(() => proxy.isHealthy(url), "the broker is healthy");

@@ -1,10 +1,13 @@
-/** Installs the packages of a Python program of `programs/` below the cache directory, once for each set of them. */
+/** Installs the packages for a Python program of `programs/` into the cache directory, once per set of packages. */
 import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { install } from "./suite.mjs";
 
-/** The environment in which Python finds the packages: `requirement` is `NAME[EXTRAS]==VERSION`, `more` what it needs besides. */
+/**
+ * Returns the environment in which Python finds the packages. `requirement` is `NAME[EXTRAS]==VERSION`, and `more`
+ * lists additional requirements.
+ */
 export function pythonEnvironment(cache, requirement, more = []) {
   const packages = join(cache, [requirement, ...more].join("+").replace(/[^\w.+]+/g, "-"));
   if (!existsSync(packages)) {

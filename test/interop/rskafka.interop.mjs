@@ -1,4 +1,4 @@
-/** rskafka, the Kafka client in pure Rust: a program of ours built on it. */
+/** Verifies compatibility with rskafka, the pure-Rust Kafka client. */
 import { CODECS } from "../clients/checks.mjs";
 import { buildRustProgram } from "./rust_program.mjs";
 import { runSuite } from "./suite.mjs";

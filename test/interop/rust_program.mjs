@@ -6,7 +6,7 @@ import { install } from "./suite.mjs";
 
 const FOLDER = join(ROOT, "test/interop/programs/rust");
 
-/** Builds our program over rskafka. */
+/** Builds the rskafka check program. */
 export function buildRustProgram(cache) {
   const target = join(cache, "cargo");
   const env = { ...process.env, CARGO_TARGET_DIR: target };

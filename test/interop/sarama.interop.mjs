@@ -1,4 +1,4 @@
-/** sarama, the oldest Go client: a program of ours built on it. */
+/** Verifies compatibility with sarama, the oldest Go client. */
 import { CODECS } from "../clients/checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { runSuite } from "./suite.mjs";

@@ -1,6 +1,7 @@
 /**
- * Each Kafka client by each way in: what it sends must be stored. An ACL lets only the user write that the client should be
- * taken for. All ways are tried when the suite is asked for by its name, else the first.
+ * Verifies that each Kafka client can produce with each authentication method. An ACL allows writes only for the
+ * principal that the client should be authenticated as. All methods are tested when the suite is selected by name, and
+ * otherwise only the first.
  */
 import { deepEqual, equal } from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -21,7 +22,7 @@ import { CLIENTS, type Prepare, readAll, send } from "./senders.ts";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
 const [USER, PASSWORD] = ["app", "of a client"];
-const WAYS = [
+const METHODS = [
   { capability: "SCRAM", mechanism: "SCRAM-SHA-512", tls: "server", user: USER },
   { capability: "SCRAM", mechanism: "SCRAM-SHA-256", tls: null, user: USER },
   { capability: "PLAIN over TLS", mechanism: "PLAIN", tls: "server", user: USER },
@@ -44,7 +45,7 @@ const clients = (process.env["SENTINEL_INTEROP_CLIENTS"]?.split(",") ?? Object.k
   };
 });
 
-async function tryWay({ capability, mechanism, tls, user }: typeof WAYS[number]): Promise<void> {
+async function checkMethod({ capability, mechanism, tls, user }: typeof METHODS[number]): Promise<void> {
   const args = [
     ...(user === null ? [] : ["--secret-file", secretFile]),
     ...(tls === null ? [] : ["--tls-cert", certificatePath("server.pem"), "--tls-key", certificatePath("server.key")]),
@@ -61,7 +62,7 @@ async function tryWay({ capability, mechanism, tls, user }: typeof WAYS[number])
   const password = (adminPasswords(secret) as readonly string[])[0]!;
   const admin = await connectNative(platform.network, platform.clock, parseAddress(broker.address)!, {
     ...(user === null ? {} : { credentials: { user: "admin", password, platform } }),
-    ...(tls === null ? {} : { tls: clientTls({ brings: "client" }) }),
+    ...(tls === null ? {} : { tls: clientTls({ presents: "client" }) }),
   });
   started.defer(() => admin.close());
   if (user !== null) {
@@ -69,9 +70,9 @@ async function tryWay({ capability, mechanism, tls, user }: typeof WAYS[number])
     const rule = { principal: `User:${user}`, operation: "write", resource: "topic", name: "*" };
     await admin.access.createAcls([aclSchema.parse(rule)]);
   }
-  const what = mechanism === "" ? "its records are stored" : `its records are stored after ${mechanism}`;
+  const what = mechanism === "" ? "records are stored" : `records are stored after authenticating with ${mechanism}`;
   for (const { run, prepare } of clients) {
-    const [topic, values] = [freshName("sign-in"), numbered(25)];
+    const [topic, values] = [freshName("sasl"), numbered(25)];
     await admin.createTopic(topic);
     try {
       equal(await send(prepare()(broker.address, topic, USER, PASSWORD), values, security), null);
@@ -84,7 +85,7 @@ async function tryWay({ capability, mechanism, tls, user }: typeof WAYS[number])
   }
 }
 
-for (const way of IS_NAMED ? WAYS : [WAYS[0]]) await tryWay(way);
+for (const method of IS_NAMED ? METHODS : [METHODS[0]]) await checkMethod(method);
 for (const { run } of IS_NAMED ? clients : []) run.save();
 const sum = (result: string) => clients.reduce((count, { run }) => count + run.count(result), 0);
 console.log(`${sum("ok")} passed, ${sum("failed")} failed`);

@@ -1,6 +1,6 @@
 /**
- * For each Kafka client a program that sends the lines of its input to a topic. It signs in by PLAIN without TLS, unless its
- * environment says otherwise: see `Security`.
+ * Environment variables for the sender programs, of which there is one per Kafka client. A sender produces each line of
+ * stdin to a topic. By default it authenticates with SASL/PLAIN, without TLS.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -14,11 +14,11 @@ import { pythonEnvironment } from "./python_program.mjs";
 import { debianProgram, install } from "./suite.mjs";
 
 export interface Security {
-  /** Of SASL; empty: it does not sign in. */
+  /** The SASL mechanism. An empty string disables SASL. */
   readonly SEND_MECHANISM?: string;
-  /** The file of the authority that it trusts: it speaks TLS. */
+  /** The path of the trusted CA certificate. Enables TLS. */
   readonly SEND_CA?: string;
-  /** One file with its own key and certificate. */
+  /** The path of a file that contains the client's key and certificate. */
   readonly SEND_IDENTITY?: string;
 }
 
@@ -28,7 +28,7 @@ interface Program {
   readonly env?: NodeJS.ProcessEnv;
 }
 
-/** The program that sends the lines of its input to a topic, as a user. */
+/** Installs a sender. The returned function builds its command line for a topic and a user. */
 export type Prepare = (cache: string) => (address: string, topic: string, user: string, password: string) => Program;
 
 const programs = join(ROOT, "test/interop/programs");
@@ -74,7 +74,7 @@ export const CLIENTS: Readonly<Record<string, Prepare>> = {
   "@platformatic/kafka on Bun": javaScript("platformatic", BUN),
 };
 
-/** Null when it has sent everything; else what it says. */
+/** Runs a sender. Resolves to null if it sent everything, and otherwise to its error output. */
 export function send(
   { command, args, env = process.env }: Program,
   values: readonly string[],
@@ -83,14 +83,14 @@ export function send(
   return new Promise((resolve) => {
     const child = spawn(command, args, { env: { ...env, ...security }, cwd: ROOT, stdio: "pipe" });
     const timer = setTimeout(() => child.kill("SIGKILL"), RUN_MS_MAX);
-    let said = "";
+    let output = "";
     for (const stream of [child.stdout, child.stderr]) {
-      stream.on("data", (chunk) => said = (said + chunk).slice(-9_000));
+      stream.on("data", (chunk) => output = (output + chunk).slice(-9_000));
     }
     child.on("error", (error) => resolve(error.message));
     child.on("close", (code, signal) => {
       clearTimeout(timer);
-      resolve(code === 0 ? null : `it ended with ${code ?? signal}: ${said.trim().replace(/\s*\n\s*/g, " | ")}`);
+      resolve(code === 0 ? null : `exited with ${code ?? signal}: ${output.trim().replace(/\s*\n\s*/g, " | ")}`);
     });
     child.stdin.on("error", () => {});
     child.stdin.end(values.map((value) => `${value}\n`).join(""));

@@ -1,6 +1,6 @@
 /**
- * What the suites of Kafka clients share: a broker over files, a client's run against it, then every file that the run
- * left behind checked by Kafka's own DumpLogSegments.
+ * The shared harness of the Kafka client suites. It starts a disk-backed broker, runs a client's checks against it,
+ * then verifies the resulting files with Kafka's DumpLogSegments.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -9,15 +9,18 @@ import { join } from "node:path";
 import process from "node:process";
 import { peerAddress, startNodes } from "../clients/broker_process.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
-import { dumpLogSegments, faultInDump, kafkaClassPath } from "./kafka_libraries.mjs";
+import { dumpLogSegments, kafkaClassPath, problemInDump } from "./kafka_libraries.mjs";
 
-/** The host lacks something: the suite says so and counts nothing. */
+/** A prerequisite is missing on this host. The suite reports the reason and counts as neither passed nor failed. */
 export class CannotRun extends Error {}
 
-/** Clients that cannot create topics need some with several partitions; a peer is started with the same. */
+/**
+ * Clients that cannot create topics need auto-created topics with several partitions. An external broker must use the
+ * same default.
+ */
 export const PARTITIONS_DEFAULT = 4;
 
-/** Where suites put what they install. */
+/** Returns the directory into which suites install their dependencies. */
 export function cacheDirectory() {
   const cache = process.env.SENTINEL_INTEROP_CACHE;
   if (cache === undefined) throw new CannotRun("SENTINEL_INTEROP_CACHE is not set");
@@ -26,22 +29,22 @@ export function cacheDirectory() {
 }
 
 /**
- * Runs a command that installs something; throws CannotRun with its last words when it fails.
- * @returns what it printed
+ * Runs an installation command. Throws `CannotRun` with the last lines of its output if it fails.
+ * @returns the command's stdout
  */
 export function install(command, args, options = {}) {
   const run = spawnSync(command, args, { encoding: "utf8", timeout: 400_000, ...options });
   if (run.error !== undefined) throw new CannotRun(`${command}: ${run.error.message}`);
   if (run.status !== 0) {
-    const words = `${run.stdout}\n${run.stderr}`.trim().split("\n").slice(-3).join(" | ");
-    throw new CannotRun(`${command} ${args[0]} failed: ${words}`);
+    const lastLines = `${run.stdout}\n${run.stderr}`.trim().split("\n").slice(-3).join(" | ");
+    throw new CannotRun(`${command} ${args[0]} failed: ${lastLines}`);
   }
   return run.stdout;
 }
 
 /**
- * A program from Debian's packages, unpacked into the cache with the libraries that it needs: the host stays as it is.
- * `root` is where its files lie, `env` what it must be started with.
+ * Unpacks a program and its libraries from Debian packages into the cache, without modifying the host. `root` is the
+ * directory of the unpacked files, and `env` is the environment that the program requires.
  */
 export function debianProgram(cache, name, packages) {
   const root = join(cache, name);
@@ -57,8 +60,8 @@ export function debianProgram(cache, name, packages) {
     }
   }
   const command = find();
-  if (command === undefined) throw new CannotRun(`Debian's package ${packages[0]} has no program ${name}`);
-  // Those of the architecture, and the program's own.
+  if (command === undefined) throw new CannotRun(`Debian package ${packages[0]} does not contain ${name}`);
+  // The multiarch library directories, and the program's private one.
   const folders = ["lib", "usr/lib"].map((folder) => join(root, folder)).filter(existsSync).flatMap((folder) =>
     readdirSync(folder).filter((entry) => entry === name || entry.includes("linux-gnu")).map((entry) =>
       join(folder, entry)
@@ -75,9 +78,9 @@ function unpackPackages(root, packages) {
 }
 
 /**
- * One suite from its start to its last line. `prepare(cache)` installs and gives back whatever `run` needs, with
- * `version` for the table; `run(clientRun, address, prepared)` makes the checks; `codecs` maps endings of topic names to
- * the codec that their segments must be in.
+ * Runs a suite, prints its summary line and exits. `prepare(cache)` installs the client and returns whatever `run`
+ * needs, including `version` for the compatibility table. `run(clientRun, address, prepared)` runs the checks. `codecs`
+ * maps parts of topic names to the codec that those topics' batches must use.
  */
 export async function runSuite(name, { prepare, run, codecs = {} }) {
   try {
@@ -114,45 +117,49 @@ async function runAgainstOwn(clientRun, cache, codecs, run) {
   }
 }
 
-/** Kafka reads every partition that the clients wrote, and the batches are in the codec that the producer chose. */
+/** Checks that Kafka can read every partition that the clients wrote, and that batches keep the producer's codec. */
 async function checkFiles(clientRun, cache, dataPath, codecs) {
   let classPath;
   try {
     classPath = kafkaClassPath(cache);
   } catch (error) {
     if (!(error instanceof CannotRun)) throw error;
-    console.log(`        the files are not checked: ${error.message}`);
+    console.log(`        skipped the file checks: ${error.message}`);
     return;
   }
   const files = readdirSync(dataPath, { recursive: true }).map((path) => join(dataPath, String(path)))
     .filter((path) => /-\d+\/\d{20}\.(log|index|timeindex|snapshot)$/.test(path) && statSync(path).size > 0)
     .filter((path) => !path.includes("/__cluster_metadata-")).sort();
   const dump = await dumpLogSegments(classPath, ["--deep-iteration", "--files", files.join(",")]);
-  const fault = faultInDump(dump);
+  const problem = problemInDump(dump);
   const logs = files.filter((path) => path.endsWith(".log")).length;
   const what = `Kafka's DumpLogSegments reads the ${logs} segments and their indexes`;
-  clientRun.add(fault === null && logs > 0 ? "ok" : "failed", "files", fault === null ? what : `${what}: ${fault}`);
-  for (const [ending, codec] of Object.entries(codecs)) {
-    const found = codecsOf(dump.stdout, ending);
-    const isRight = found.length === 1 && found[0] === codec;
-    const text = `topics …${ending} are stored in ${codec}`;
+  clientRun.add(
+    problem === null && logs > 0 ? "ok" : "failed",
+    "files",
+    problem === null ? what : `${what}: ${problem}`,
+  );
+  for (const [namePart, codec] of Object.entries(codecs)) {
+    const found = codecsOf(dump.stdout, namePart);
+    const matches = found.length === 1 && found[0] === codec;
+    const text = `topics …${namePart} are stored in ${codec}`;
     clientRun.add(
-      isRight ? "ok" : "failed",
+      matches ? "ok" : "failed",
       "files",
-      isRight ? text : `${text}: found ${found.join(", ") || "nothing"}`,
+      matches ? text : `${text}: found ${found.join(", ") || "nothing"}`,
     );
   }
 }
 
-/** The codecs of the batches in the topics whose names hold `part`. */
+/** Returns the codecs of the batches in topics whose names contain `part`. */
 function codecsOf(dump, part) {
   const found = new Set();
-  let isOurs = false;
+  let isSelected = false;
   for (const line of dump.split("\n")) {
     const file = /^Dumping .*\/([^/]+)-\d+\/\d{20}\.log$/.exec(line);
-    if (file !== null) isOurs = file[1].includes(part);
+    if (file !== null) isSelected = file[1].includes(part);
     const codec = /^baseOffset: .* compresscodec: (\w+)/.exec(line);
-    if (isOurs && codec !== null && !line.includes("isControl: true")) found.add(codec[1]);
+    if (isSelected && codec !== null && !line.includes("isControl: true")) found.add(codec[1]);
   }
   return [...found];
 }

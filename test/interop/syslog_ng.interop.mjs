@@ -1,4 +1,4 @@
-/** A log shipper as Debian has it, syslog-ng, writes to the HTTP API: NDJSON with plain values. */
+/** Verifies that Debian's syslog-ng can ship logs to the HTTP API, as NDJSON with plain values. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -58,15 +58,15 @@ async function checkRuntime(runtime, { root, command, env, version }) {
   const broker = await startBroker(runtime);
   writeFileSync(file("lines"), `${LINES.join("\n")}\n`);
   writeFileSync(file("config"), configuration(version, file("lines"), broker.http));
-  const places = ["-f", file("config"), "-R", file("state"), "-c", file("control"), `--pidfile=${file("pid")}`];
+  const pathFlags = ["-f", file("config"), "-R", file("state"), "-c", file("control"), `--pidfile=${file("pid")}`];
   const modules = `--module-path=${join(root, "usr/lib/syslog-ng", version)}`;
-  const shipper = spawn(command, ["-F", "-e", "--no-caps", modules, ...places], {
+  const shipper = spawn(command, ["-F", "-e", "--no-caps", modules, ...pathFlags], {
     env,
     stdio: ["ignore", "ignore", "pipe"],
   });
   let errors = "";
   shipper.stderr.on("data", (text) => errors = (errors + text).slice(-1_000));
-  const ended = once(shipper, "close");
+  const exited = once(shipper, "close");
   try {
     let values = [];
     await until(async () => {
@@ -74,10 +74,10 @@ async function checkRuntime(runtime, { root, command, env, version }) {
       return values.length >= LINES.length;
     }, () => `${values.length} of ${LINES.length} lines: ${errors}`);
     equal(values.map((value) => JSON.parse(value).message), LINES, "the lines");
-    equal(values.filter((value) => !value.includes('"id":9007199254740993')), [], "values whose number has changed");
+    equal(values.filter((value) => !value.includes('"id":9007199254740993')), [], "values whose 64-bit id was altered");
   } finally {
     shipper.kill("SIGKILL");
-    await ended;
+    await exited;
     rmSync(folder, { recursive: true, force: true });
     await broker.stop();
   }
@@ -89,7 +89,8 @@ try {
   const version = /\((\d+\.\d+)/.exec(about)[1];
   let failed = 0;
   for (const runtime of ["bun", "deno"]) {
-    const what = `syslog-ng ${version}, broker on ${runtime}: ${LINES.length} lines, each once, in order and unchanged`;
+    const what =
+      `syslog-ng ${version}, broker on ${runtime}: ${LINES.length} lines are stored once, in order and unchanged`;
     try {
       await checkRuntime(runtime, { ...program, version });
       console.log(`ok      ${what}`);

@@ -1,6 +1,6 @@
 /**
- * Clients that others have written over TLS, each with a certificate of its own and without: what it produces it must
- * read again. The broker's certificates are those of the tests.
+ * Verifies that third-party clients can produce and consume over TLS, with and without a client certificate. The broker
+ * uses the certificates in `test/certificates`.
  */
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -20,11 +20,11 @@ const RUN_MS_MAX = 60_000;
 const certificates = join(ROOT, "test", "certificates");
 const file = (name) => join(certificates, name);
 const directory = mkdtempSync(join(tmpdir(), "sentinel-tls-"));
-/** Java wants a key and its certificate in one file. */
+/** Java requires the key and its certificate in one file. */
 const keystore = join(directory, "client.pem");
 writeFileSync(keystore, readFileSync(file("client.key"), "utf8") + readFileSync(file("client.pem"), "utf8"));
 
-/** What a program prints until it ends well. */
+/** Runs a program and resolves to its stdout. Rejects if it fails. */
 function run(command, args, { input = "", env = process.env } = {}) {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { env, cwd: ROOT, stdio: "pipe" });
@@ -37,7 +37,7 @@ function run(command, args, { input = "", env = process.env } = {}) {
     child.on("close", (code, signal) => {
       clearTimeout(timer);
       if (code === 0) resolve(out);
-      else reject(new Error(`${command} ended with ${code ?? signal}: ${errors.trim().replace(/\s*\n\s*/g, " | ")}`));
+      else reject(new Error(`${command} exited with ${code ?? signal}: ${errors.trim().replace(/\s*\n\s*/g, " | ")}`));
     });
     child.stdin.on("error", () => {});
     child.stdin.end(input);
@@ -47,7 +47,7 @@ function run(command, args, { input = "", env = process.env } = {}) {
 const linesOf = (text) => text.split("\n").filter((line) => line !== "");
 const lines = (values) => values.map((value) => `${value}\n`).join("");
 
-/** librdkafka's settings. */
+/** The TLS configuration for librdkafka. */
 const librdkafka = (isMutual) => ({
   "security.protocol": "ssl",
   "ssl.ca.location": file("ca.pem"),
@@ -72,7 +72,7 @@ while left > 0:
 consumer.close()
 `;
 
-/** The same with \`fetch\`, for each runtime: \`options\` is an expression for its second argument. */
+/** The source of a round trip using `fetch`. `options` is a runtime-specific expression for its second argument. */
 const fetching = (options) => `
 const [url, ca, cert, key] = process.argv.slice(-4);
 const options = ${options};
@@ -93,7 +93,7 @@ const httpArguments = (http, topic, isMutual) => [
   isMutual ? file("client.key") : "-",
 ];
 
-/** Each `roundTrip` gives back the values that it has read. */
+/** Each `roundTrip` produces the values and returns those that it consumes. */
 const CLIENTS = [
   {
     name: "kcat",
@@ -206,7 +206,7 @@ try {
       const broker = await startBroker(runtime, { args });
       for (const { client, run } of runs) {
         const capability = isMutual ? "mutual TLS" : "TLS";
-        const what = `records go to a broker on ${runtime} and come back`;
+        const what = `records round-trip through a broker on ${runtime}`;
         const topic = freshName("tls");
         const values = numbered(COUNT);
         try {
@@ -222,7 +222,7 @@ try {
       await broker.stop();
     }
   }
-  // The table is one of Kafka clients.
+  // The compatibility table lists only Kafka clients.
   for (const { client, run } of runs) if (client.isOverHttp !== true) run.save();
   const sum = (result) => runs.reduce((count, { run }) => count + run.count(result), 0);
   console.log(`${sum("ok")} passed, ${sum("failed")} failed`);

@@ -1,4 +1,7 @@
-/** The functions of `deploy/workers/` in workerd, the runtime of Cloudflare's Workers, while their broker is killed. */
+/**
+ * Verifies the Workers of `deploy/workers/` in workerd, the Cloudflare Workers runtime, including while their broker is
+ * killed.
+ */
 import { join } from "node:path";
 import process from "node:process";
 import { createClient } from "../../adapters/web/client.ts";
@@ -12,7 +15,7 @@ import { startWorkerd } from "./workerd.ts";
 const FUNCTIONS = ["webhook", "schedule", "relay", "table"].map((name) => `deploy/workers/${name}.ts`);
 const EVENTS = 2_000;
 const CALLERS = 16;
-/** The broker is killed after so many answers, and again after twice as many. */
+/** The broker is killed each time this many more webhooks have been acknowledged. */
 const KILL_EVERY = 700;
 
 async function run(): Promise<void> {
@@ -24,9 +27,9 @@ async function run(): Promise<void> {
   try {
     using workerd = await startWorkerd(folder.path, FUNCTIONS, proxy.url);
     await log.topics.create("events", { partitions: 4 });
-    await check(`${EVENTS} webhooks are stored once each, while the broker is killed twice`, async () => {
+    await check(`${EVENTS} webhooks are stored exactly once while the broker is killed twice`, async () => {
       let next = 0;
-      let answered = 0;
+      let acknowledged = 0;
       const restart = async () => {
         process.kill(broker.processId!, "SIGKILL");
         broker = await startBroker("bun", { dataPath });
@@ -37,9 +40,9 @@ async function run(): Promise<void> {
         while (next < EVENTS) {
           const body = String(next++);
           const headers = { "webhook-id": `evt_${body}` };
-          const answer = await fetch(workerd.url("webhook"), { method: "POST", body, headers });
-          equal([body, answer.status, await answer.text()].slice(0, 2), [body, 202]);
-          if (++answered % KILL_EVERY === 0) restarted = restarted.then(restart);
+          const response = await fetch(workerd.url("webhook"), { method: "POST", body, headers });
+          equal([body, response.status, await response.text()].slice(0, 2), [body, 202]);
+          if (++acknowledged % KILL_EVERY === 0) restarted = restarted.then(restart);
         }
       };
       await Promise.all(Array.from({ length: CALLERS }, call));
@@ -48,10 +51,10 @@ async function run(): Promise<void> {
       for await (const record of log.consume("events", { follow: false })) found.push(Number(record.text()));
       equal(found.toSorted((left, right) => left - right), Array.from({ length: EVENTS }, (_, at) => at));
     });
-    await check("the relay passes records on as they come", async () => {
+    await check("the relay forwards records as they arrive", async () => {
       await log.topics.create("prices");
-      const answer = await fetch(workerd.url("relay"), { headers: { accept: "text/event-stream" } });
-      const reader = answer.body!.getReader();
+      const response = await fetch(workerd.url("relay"), { headers: { accept: "text/event-stream" } });
+      const reader = response.body!.getReader();
       const next = async () => new TextDecoder().decode((await reader.read()).value);
       if (!(await next()).startsWith("event: ping")) throw new Error("The stream does not begin with a ping");
       for (const value of ["7.50", "7.60"]) {
@@ -61,15 +64,15 @@ async function run(): Promise<void> {
       }
       await reader.cancel();
     });
-    await check("the table answers the newest value", async () => {
+    await check("the table Worker returns the latest value", async () => {
       await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
       for (const name of ["Ada", "Grace"]) {
         await log.table("users").set("u1", name);
         equal(await (await fetch(`${workerd.url("table")}u1`)).text(), name);
       }
     });
-    await check("the schedule works on each event once", async () => {
-      // A function's time is bounded, and so are its requests: what it has not done is the next run's.
+    await check("the scheduled Worker processes each event once", async () => {
+      // Use few events: a Worker's run time and requests are limited, and it leaves the rest to its next run.
       await log.topics.delete("events");
       await log.produce("events", ["paid", "sent"].map((value) => ({ value })));
       const mails = async () => (await (await fetch(workerd.url("schedule"))).json() as { mails: number }).mails;

@@ -1,4 +1,4 @@
-/** Functions in workerd, the runtime of Cloudflare's Workers. */
+/** Runs Workers in workerd, the Cloudflare Workers runtime. */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -15,11 +15,11 @@ function installWorkerd(): string {
     mkdirSync(folder, { recursive: true });
     install("npm", ["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", folder, WORKERD]);
   }
-  if (!existsSync(program)) throw new CannotRun(`${WORKERD} has no program for this host`);
+  if (!existsSync(program)) throw new CannotRun(`${WORKERD} has no binary for this platform`);
   return program;
 }
 
-/** Each function as one module and one service, as `wrangler deploy` makes them. */
+/** Bundles each Worker into one module with its own service, as `wrangler deploy` does. Returns the config's path. */
 function writeConfig(folder: string, files: readonly string[], brokerUrl: string): string {
   const names = files.map((file) => basename(file, ".ts"));
   const services = names.map((name, at) => {
@@ -45,7 +45,10 @@ const config :Workerd.Config = (
   return config;
 }
 
-/** `files` are below the project's root. `url` tells where the function of a file is, by its name without `.ts`. */
+/**
+ * Starts the Workers in `files`, which are relative to the project root. `url` returns a Worker's URL, given its file
+ * name without `.ts`.
+ */
 export async function startWorkerd(folder: string, files: readonly string[], brokerUrl: string) {
   const child = spawn(installWorkerd(), ["serve", writeConfig(folder, files, brokerUrl), "--control-fd=3"], {
     stdio: ["ignore", "inherit", "inherit", "pipe"],

@@ -1,17 +1,17 @@
 /**
- * A function in workerd produces through three nodes, which are killed and started again in turn. Two functions take the
- * records by lease, and a page in Chromium reads them through `deploy/workers/relay.ts`. Each knows all three addresses,
- * and nothing stands between them and the nodes.
+ * Verifies client failover from workerd. A Worker produces to three nodes, which are killed and restarted one at a
+ * time. Two Worker invocations consume the records through leases, and a page in Chromium reads them through
+ * `deploy/workers/relay.ts`. Each Worker knows all three addresses and connects directly, without a proxy.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { createClient } from "../../adapters/web/client.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { equal, hold, until } from "../clients/checks.mjs";
+import { ensure, equal, until } from "../clients/checks.mjs";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, type NodeProcess } from "../processes/cluster_processes.ts";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
-import type { Worked } from "./programs/price_worker.ts";
+import type { ProcessedLease } from "./programs/price_worker.ts";
 import { startWorkerd } from "./workerd.ts";
 
 const [RECORDS, KILLS, KILL_EVERY_MS] = IS_NAMED ? [100_000, 10, 10_000] : [6_000, 3, 2_000];
@@ -20,7 +20,10 @@ const CALLS_PER_KILL = RECORDS / CALL_RECORDS / KILLS;
 const CONSUME_EVERY_MS = 100;
 const PARTITIONS = 6;
 const FUNCTIONS = ["test/interop/programs/price_worker.ts", "deploy/workers/relay.ts"];
-/** The relay's own page has a stream too; to lay out all that it shows would take the browser longer than the run. */
+/**
+ * The script that collects records in the page. It hides the relay's own list, because laying it out would take longer
+ * than the run.
+ */
 const READER = `
   prices.hidden = true;
   globalThis.numbers = Array.from({ length: ${PARTITIONS} }, () => []);
@@ -32,12 +35,12 @@ const READER = `
     });
   })`;
 
-const noNumbers = (): number[][] => Array.from({ length: PARTITIONS }, () => []);
+const emptyPartitions = (): number[][] => Array.from({ length: PARTITIONS }, () => []);
 
-async function call<Answer>(url: string, body: unknown = null): Promise<Answer> {
-  const answer = await fetch(url, { method: "POST", body: JSON.stringify(body) });
-  equal(answer.status, 200, `the status of ${url}`);
-  return await answer.json();
+async function call<Result>(url: string, body: unknown = null): Promise<Result> {
+  const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+  equal(response.status, 200, `the status of ${url}`);
+  return await response.json();
 }
 
 async function killAndStart(node: NodeProcess): Promise<void> {
@@ -47,9 +50,9 @@ async function killAndStart(node: NodeProcess): Promise<void> {
   await node.start(["--http-port", new URL(node.process.http).port]);
 }
 
-/** What was acknowledged in each partition, in the order in which it was sent. */
+/** Returns the acknowledged numbers of each partition, in the order in which they were sent. */
 async function produceUnderKills(url: string, { nodes }: ClusterProcesses): Promise<number[][]> {
-  const stored = noNumbers();
+  const stored = emptyPartitions();
   let next = 0;
   const produce = async (): Promise<void> => {
     const startMs = performance.now();
@@ -68,25 +71,31 @@ async function produceUnderKills(url: string, { nodes }: ClusterProcesses): Prom
   return stored;
 }
 
-/** Two consumers at once, until all is acknowledged: the acknowledged leases, in the order in which they were taken. */
-async function consumeAll(url: string): Promise<Worked[]> {
-  const done: Worked[] = [];
+/**
+ * Runs two concurrent consumers until all records are acknowledged. Returns the acknowledged leases in processing
+ * order.
+ */
+async function consumeAll(url: string): Promise<ProcessedLease[]> {
+  const done: ProcessedLease[] = [];
   const counts = [0, 0];
   await Promise.all(counts.map((_, consumer) =>
-    until(async () => {
-      await pause(CONSUME_EVERY_MS);
-      for (const worked of await call<Worked[]>(url)) {
-        if (!worked.isAcknowledged) continue;
-        done.push(worked);
-        counts[consumer]! += worked.numbers.length;
-      }
-      return counts[0]! + counts[1]! >= RECORDS;
-    }, () =>
-      `all records by lease; there are ${counts.join(" and ")}`, 2 * (KILLS * KILL_EVERY_MS + HANG_MS_MAX))
+    until(
+      async () => {
+        await pause(CONSUME_EVERY_MS);
+        for (const lease of await call<ProcessedLease[]>(url)) {
+          if (!lease.isAcknowledged) continue;
+          done.push(lease);
+          counts[consumer]! += lease.numbers.length;
+        }
+        return counts[0]! + counts[1]! >= RECORDS;
+      },
+      () => `all records are acknowledged; the consumers have ${counts.join(" and ")}`,
+      2 * (KILLS * KILL_EVERY_MS + HANG_MS_MAX),
+    )
   ));
   console.log(`        the consumers have acknowledged ${counts.join(" and ")} records`);
-  hold(counts.every((count) => count > 0), "one consumer has had all records");
-  return done.toSorted((left, right) => left.turn - right.turn);
+  ensure(counts.every((count) => count > 0), "one consumer received all the records");
+  return done.toSorted((left, right) => left.sequence - right.sequence);
 }
 
 await runChecks(async () => {
@@ -106,19 +115,19 @@ await runChecks(async () => {
       produceUnderKills(`${url}produce`, cluster),
       consumeAll(`${url}consume`),
     ]);
-    await check(`${RECORDS} records are stored once and in order, through ${KILLS} kills`, async () => {
-      const found = noNumbers();
+    await check(`${RECORDS} records are stored exactly once and in order across ${KILLS} kills`, async () => {
+      const found = emptyPartitions();
       for await (const record of log.consume("prices", { follow: false })) {
         found[record.partition]!.push(Number(record.text()));
       }
       equal([found.flat().length, found], [RECORDS, stored]);
     });
-    await check("two consumers by lease have acknowledged each record once, in its partition's order", () => {
-      const found = noNumbers();
+    await check("two lease consumers acknowledge each record once, in partition order", () => {
+      const found = emptyPartitions();
       for (const { partition, numbers } of leases) found[partition]!.push(...numbers);
       equal(found, stored);
     });
-    await check("EventSource has had each record once, in its partition's order", async () => {
+    await check("EventSource receives each record once, in partition order", async () => {
       await page.until(`numbers.flat().length >= ${RECORDS}`);
       equal(await page.run("numbers"), stored);
     });

@@ -2,17 +2,17 @@ import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import { differencesBetween } from "./compare.ts";
 
-test("differencesBetween() finds nothing between answers that differ only in what two brokers never share", () => {
-  const answer = (id: string, host: string, first: string, second: string) => ({
+test("differencesBetween() ignores broker-specific values and list order", () => {
+  const response = (id: string, host: string, first: string, second: string) => ({
     ClusterId: id,
     Brokers: [{ NodeId: 1, Host: host, Port: id.length }],
     Topics: [{ Name: first, TopicId: id }, { Name: second, TopicId: id }],
   });
-  deepEqual(differencesBetween(answer("a", "x", "t", "u"), answer("bb", "y", "u", "t")), []);
+  deepEqual(differencesBetween(response("a", "x", "t", "u"), response("bb", "y", "u", "t")), []);
   deepEqual(differencesBetween("connection closed", "connection closed"), []);
 });
 
-test("differencesBetween() names every place that differs", () => {
+test("differencesBetween() reports the path of every difference", () => {
   const kafka = {
     ErrorCode: 0,
     Topics: [

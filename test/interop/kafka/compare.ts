@@ -1,13 +1,13 @@
 /**
- * Answers made comparable, and what differs between two of them. What cannot be the same on two brokers (ids, addresses,
- * folders, sizes) becomes a word; lists whose order means nothing are aligned by what their items are about.
+ * Normalizes and compares two responses. Broker-specific values (ids, addresses, directories, sizes) are replaced with
+ * placeholders, and unordered lists are aligned by their items' key fields.
  */
 import type { Message } from "./message_definitions.ts";
 import { NO_ID } from "./step.ts";
 
-/** One place where two answers differ; absent: there is nothing in that place. */
+/** One difference between two responses. A value is `ABSENT` if that response lacks the field or item. */
 export interface Difference {
-  /** Names and keys of items: `Topics[orders].Configs[flush.ms]`. */
+  /** Field names and list keys, for example `Topics[orders].Configs[flush.ms]`. */
   readonly path: string;
   readonly kafka: string;
   readonly ours: string;
@@ -15,8 +15,8 @@ export interface Difference {
 
 export const ABSENT = "absent";
 
-/** Fields that two brokers never share, and what stands for a value that is one. */
-const OWN_VALUES: Readonly<Record<string, (value: unknown) => boolean>> = {
+/** Broker-specific fields, each with a predicate for the values that are replaced with a placeholder. */
+const BROKER_SPECIFIC_FIELDS: Readonly<Record<string, (value: unknown) => boolean>> = {
   ClusterId: (value) => typeof value === "string" && value.length > 0,
   Host: (value) => typeof value === "string" && value.length > 0,
   Leader: (value) => typeof value === "string" && value.length > 0,
@@ -30,7 +30,7 @@ const OWN_VALUES: Readonly<Record<string, (value: unknown) => boolean>> = {
   UsableBytes: (value) => typeof value === "number" && value > 0,
 };
 
-/** What an item of a list is about, by the fields that it has. */
+/** The fields that identify a list item. The first set that the item has is used. */
 const KEYS: readonly (readonly string[])[] = [
   ["ResourceType", "ResourceName"],
   ["ApiKey"],
@@ -48,10 +48,13 @@ const KEYS: readonly (readonly string[])[] = [
   ["NodeId"],
 ];
 
-/** Lists whose order is part of the answer. */
+/** Lists whose order is significant. */
 const ORDERED: readonly string[] = ["Synonyms"];
 
-/** Everything that differs, in the order of Kafka's answer. An answer that is text is what became of the connection. */
+/**
+ * Returns all differences, in the order of Kafka's response. A string in place of a response describes a connection
+ * failure.
+ */
 export function differencesBetween(kafka: Message | string, ours: Message | string): Difference[] {
   const found: Difference[] = [];
   compare("", "", kafka, ours, found);
@@ -83,13 +86,13 @@ function compareLists(
   }
 }
 
-/** Items by what they are about; by their place where that says nothing, and with a number where it is there twice. */
+/** Indexes items by key, or by position if they have none. A duplicate key gets a numeric suffix. */
 function byKey(field: string, items: readonly unknown[]): Map<string, unknown> {
   const keyed = new Map<string, unknown>();
   for (const [at, item] of items.entries()) {
     const base = ORDERED.includes(field) || !isMessage(item) ? String(at) : keyOf(item) ?? String(at);
     let key = base;
-    for (let again = 2; keyed.has(key); again += 1) key = `${base} #${again}`;
+    for (let occurrence = 2; keyed.has(key); occurrence += 1) key = `${base} #${occurrence}`;
     keyed.set(key, item);
   }
   return keyed;
@@ -111,6 +114,6 @@ function isMessage(value: unknown): value is Message {
 
 function textOf(field: string, value: unknown): string {
   if (value === undefined) return ABSENT;
-  if (OWN_VALUES[field]?.(value) === true) return `<${field}>`;
+  if (BROKER_SPECIFIC_FIELDS[field]?.(value) === true) return `<${field}>`;
   return JSON.stringify(value);
 }

@@ -1,14 +1,14 @@
 /**
- * Where we answer otherwise than Kafka, and why. A difference that is not here fails the comparison, and so does a row
- * that no longer differs.
+ * Lists where Sentinel's responses intentionally differ from Kafka's, and why. The comparison fails on any difference
+ * that is not listed here, and on any entry that no longer differs.
  */
 import type { Difference } from "./compare.ts";
 
 export interface ExpectedDifference {
-  /** The step's name. */
+  /** Matches the step's name. */
   readonly step: RegExp;
   readonly path: RegExp;
-  /** The values, as JSON; left out: any. */
+  /** Matches the value as JSON. If omitted, any value matches. */
   readonly kafka?: RegExp;
   readonly ours?: RegExp;
   readonly reason: string;
@@ -17,45 +17,45 @@ export interface ExpectedDifference {
 const ANY = /^/;
 const ABSENT = /^absent$/;
 
-/** Kafka's APIs that are not served here. */
-const NOT_SERVED: Readonly<Record<number, string>> = {
-  24: "transactions are not built",
-  25: "transactions are not built",
-  26: "transactions are not built",
-  27: "transactions are not built",
-  28: "transactions are not built",
-  34: "there is one data directory",
-  38: "delegation tokens are not built",
-  39: "delegation tokens are not built",
-  40: "delegation tokens are not built",
-  41: "delegation tokens are not built",
+/** Kafka APIs that Sentinel does not support, by API key. */
+const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
+  24: "transactions are not implemented",
+  25: "transactions are not implemented",
+  26: "transactions are not implemented",
+  27: "transactions are not implemented",
+  28: "transactions are not implemented",
+  34: "a node has only one data directory",
+  38: "delegation tokens are not implemented",
+  39: "delegation tokens are not implemented",
+  40: "delegation tokens are not implemented",
+  41: "delegation tokens are not implemented",
   55: "DescribeQuorum is not implemented; `sentinel cluster status` reports the quorum",
-  57: "features cannot be changed",
-  64: "there is no other broker to unregister",
-  65: "transactions are not built",
-  66: "transactions are not built",
-  68: "the consumer group protocol of KIP-848 is not built",
-  69: "the consumer group protocol of KIP-848 is not built",
-  76: "share groups are not built",
-  77: "share groups are not built",
-  78: "share groups are not built",
-  79: "share groups are not built",
-  80: "there is no voter to add",
-  81: "there is no voter to remove",
-  83: "share groups are not built",
-  84: "share groups are not built",
-  85: "share groups are not built",
-  86: "share groups are not built",
-  87: "share groups are not built",
-  88: "streams groups are not built",
-  89: "streams groups are not built",
-  90: "share groups are not built",
-  91: "share groups are not built",
-  92: "share groups are not built",
+  57: "feature levels cannot be changed",
+  64: "UnregisterBroker is not implemented",
+  65: "transactions are not implemented",
+  66: "transactions are not implemented",
+  68: "the consumer group protocol of KIP-848 is not implemented",
+  69: "the consumer group protocol of KIP-848 is not implemented",
+  76: "share groups are not implemented",
+  77: "share groups are not implemented",
+  78: "share groups are not implemented",
+  79: "share groups are not implemented",
+  80: "AddRaftVoter is not implemented",
+  81: "RemoveRaftVoter is not implemented",
+  83: "share groups are not implemented",
+  84: "share groups are not implemented",
+  85: "share groups are not implemented",
+  86: "share groups are not implemented",
+  87: "share groups are not implemented",
+  88: "streams groups are not implemented",
+  89: "streams groups are not implemented",
+  90: "share groups are not implemented",
+  91: "share groups are not implemented",
+  92: "share groups are not implemented",
 };
 
 const VERSIONS: readonly ExpectedDifference[] = [
-  ...Object.entries(NOT_SERVED).map(([key, reason]): ExpectedDifference => ({
+  ...Object.entries(UNSUPPORTED_APIS).map(([key, reason]): ExpectedDifference => ({
     step: /^api versions$/,
     path: new RegExp(`^ApiKeys\\[${key}\\]$`),
     ours: ABSENT,
@@ -65,14 +65,17 @@ const VERSIONS: readonly ExpectedDifference[] = [
     step: /^api versions$/,
     path: /^(?:SupportedFeatures|FinalizedFeatures|FinalizedFeaturesEpoch)$/,
     ours: ABSENT,
-    reason: "no feature has levels here; transaction.version comes with transactions",
+    reason: "Sentinel has no feature levels; transaction.version requires transactions",
   },
 ];
 
-/** Settings that Kafka lists and we do not, by what they are about: beginnings of names, and names that end with "$". */
+/**
+ * Broker configs that Kafka lists and Sentinel does not, grouped by reason. Each name is a prefix unless it ends with
+ * "$".
+ */
 const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: string[]])[] = [
   [
-    "there is no TLS, SASL or authorizer yet, and one listener",
+    "Sentinel has a single listener, and security is not configured through broker configs",
     ...[
       "ssl.",
       "sasl.",
@@ -85,9 +88,9 @@ const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: st
     ],
     ...["listener.security.protocol.map$", "inter.broker.listener.name$", "controller.listener.names$"],
   ],
-  ["the bucket has flags of its own, and only leaders read it", "remote.", "follower.fetch."],
+  ["tiered storage has its own flags, and only leaders read from it", "remote.", "follower.fetch."],
   [
-    "one node is its own quorum",
+    "KRaft and leader balancing configs do not apply",
     "controller.",
     "metadata.",
     "broker.",
@@ -96,23 +99,23 @@ const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: st
     "auto.leader.",
     "controlled.",
   ],
-  ["there is one replica", "replica.", "replication.", "num.replica.", "alter.log.dirs."],
-  ["quotas are measured as Kafka does by default", "quota.", "client.quota."],
-  ["there are neither share nor streams groups", "share.", "group.share.", "group.streams."],
-  ["there are classic groups alone, and one thread", "group.consumer.", "group.coordinator."],
-  ["transactions are not built", "transaction.", "transactional.", "add.partitions.to.txn."],
-  ["metrics are read over HTTP", "telemetry.", "metric.", "metrics.", "kafka.metrics.", "auto.include.jmx."],
-  ["Java's plug-ins are Java's", "create.topic.policy.", "alter.config.policy.", "config.providers$"],
+  ["Kafka's replica fetcher configs do not apply", "replica.", "replication.", "num.replica.", "alter.log.dirs."],
+  ["quotas always use Kafka's default measurement window", "quota.", "client.quota."],
+  ["share groups and streams groups are not implemented", "share.", "group.share.", "group.streams."],
+  ["only classic groups are implemented, on a single thread", "group.consumer.", "group.coordinator."],
+  ["transactions are not implemented", "transaction.", "transactional.", "add.partitions.to.txn."],
+  ["metrics are exposed over HTTP", "telemetry.", "metric.", "metrics.", "kafka.metrics.", "auto.include.jmx."],
+  ["Java plug-ins are not supported", "create.topic.policy.", "alter.config.policy.", "config.providers$"],
   [
-    "how Kafka divides its work, which we do otherwise",
+    "these tune Kafka's threads and queues, and Sentinel divides its work differently",
     ...["background.", "queued.", "num.", "socket.", "request.", "fetch.", "delete.records.", "max."],
     ...["log.cleaner.", "cordoned.log.dirs$", "log.dir$"],
   ],
   [
-    "we sync before we acknowledge and delete at once: Kafka's values would be untrue",
+    "Sentinel syncs before acknowledging and deletes immediately, so Kafka's values would be misleading",
     ...["log.flush.", "log.segment.delete.", "log.dir.failure."],
   ],
-  ["the coordinator's own bounds are no settings here", "offsets.", "producer."],
+  ["the coordinator's limits are not configurable", "offsets.", "producer."],
 ];
 
 function unlisted([reason, ...names]: readonly [string, ...string[]]): ExpectedDifference {
@@ -128,8 +131,8 @@ function unlisted([reason, ...names]: readonly [string, ...string[]]): ExpectedD
   };
 }
 
-/** Numbers of our own, in `base/limits.ts` and `broker/groups/group_types.ts`. */
-const OWN_NUMBERS = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|offsets\\.topic\\.num\\.partitions";
+/** Configs for which Sentinel has its own values, in `base/limits.ts` and `coordinator/group/types.ts`. */
+const DIFFERENT_VALUES = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|offsets\\.topic\\.num\\.partitions";
 
 const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),
@@ -144,30 +147,30 @@ const SETTINGS: readonly ExpectedDifference[] = [
     step: ANY,
     path: /\.Configs\[(?:durability|storage\.engine|flush\.interval\.ms)\]$/,
     kafka: ABSENT,
-    reason: "settings of ours",
+    reason: "Sentinel-specific configs",
   },
   {
     step: ANY,
     path: /\.Configs\[min\.insync\.replicas\]\.(?:ConfigSource|Synonyms\[.\](?:\.Source)?)$/,
-    reason: "Kafka sets it for the whole cluster since it has eligible leader replicas; here it is a default",
+    reason: "Kafka sets it cluster-wide since eligible leader replicas were introduced; in Sentinel it is a default",
   },
   {
     step: /^describe the broker$/,
     path: new RegExp(
-      `\\.Configs\\[(?:${OWN_NUMBERS})\\]\\.(?:Value|ConfigSource|Synonyms\\[.\\](?:\\.Value|\\.Source)?)$`,
+      `\\.Configs\\[(?:${DIFFERENT_VALUES})\\]\\.(?:Value|ConfigSource|Synonyms\\[.\\](?:\\.Value|\\.Source)?)$`,
     ),
-    reason: "numbers of our own",
+    reason: "Sentinel has different values",
   },
   {
     step: /^describe the broker$/,
     path: /\.Configs\[(?:listeners|advertised\.listeners|log\.dirs)\]\.(?:Value|Synonyms\[0\]\.Value)$/,
-    reason: "each listens at its own address and has its own directory",
+    reason: "each broker has its own address and data directory",
   },
   {
-    step: /^alter by increments: 2\/settings retention\.ms (?:4|-1) 5$/,
+    step: /^incremental alter: 2\/settings retention\.ms (?:4|-1) 5$/,
     path: /^Responses\[2\/settings\]\.Error(?:Code|Message)$/,
     kafka: /^(?:-1|null)$/,
-    reason: "an unknown operation is INVALID_REQUEST: Kafka fails over it",
+    reason: "an unknown operation is INVALID_REQUEST; Kafka returns UNKNOWN_SERVER_ERROR",
   },
 ];
 
@@ -177,96 +180,96 @@ const TOPICS: readonly ExpectedDifference[] = [
     path: /^ErrorMessage$/,
     kafka: /^""$/,
     ours: /^null$/,
-    reason: "there is nothing to say, as in the answers to other reassignments",
+    reason: "the message is null on success, as in the responses to other reassignments",
   },
   {
     step: /^partitions: too many$/,
     path: /^Results\[plain-5\]\.Error(?:Code|Message)$/,
     kafka: /^(?:-1|null)$/,
-    reason: "more partitions than a topic can have are INVALID_PARTITIONS: Kafka fails over them, having made them",
+    reason: "exceeding the partition limit is INVALID_PARTITIONS; Kafka creates them but returns UNKNOWN_SERVER_ERROR",
   },
 ];
 
-/** Steps of `scripts/batches.ts`. */
-const REFUSED_BATCHES = /^produce (?:none|gzip|snappy|lz4|zstd) records /;
+/** Matches the steps of `scripts/batches.ts`. */
+const REJECTED_BATCHES = /^produce (?:none|gzip|snappy|lz4|zstd) records /;
 
 const DATA: readonly ExpectedDifference[] = [
   {
     step: /^produce /,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.ErrorMessage$/,
     kafka: /^null$/,
-    reason: "we say what is wrong where Kafka gives the number alone",
+    reason: "Sentinel adds a message where Kafka returns only the error code",
   },
   {
     step: /^produce records: with (?:magic 253|a length of 13|a negative length)/,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.ErrorMessage$/,
-    reason: "the same is said in words of our own",
+    reason: "Sentinel words the same error differently",
   },
   {
-    step: REFUSED_BATCHES,
+    step: REJECTED_BATCHES,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.LogStartOffset$/,
     kafka: /^0$/,
     ours: /^-1$/,
-    reason: "the log's start comes with the offsets of what was stored",
+    reason: "the log start offset is only returned with a successful append",
   },
   {
-    step: /^produce \w+ records (?:cut off|of garbage)$/,
+    step: /^produce \w+ records (?:that are truncated|filled with garbage)$/,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.ErrorCode$/,
     kafka: /^-1$/,
     ours: /^87$/,
-    reason: "a compressed batch that cannot be opened is an invalid record: Kafka fails over it",
+    reason: "a batch that cannot be decompressed is INVALID_RECORD; Kafka returns UNKNOWN_SERVER_ERROR",
   },
   {
-    step: REFUSED_BATCHES,
+    step: REJECTED_BATCHES,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.ErrorMessage$/,
     kafka: /^"One or more records have been rejected due to /,
-    reason: "we give the first record's reason; the list has them all",
+    reason: "Sentinel returns the first record's error message; RecordErrors lists all of them",
   },
   {
-    step: /^produce \w+ records with.* bad times$/,
+    step: /^produce \w+ records with.* invalid timestamps$/,
     path: /^Responses\[.+\]\.PartitionResponses\[\d+\]\.RecordErrors\[\d+\]\.BatchIndexErrorMessage$/,
     kafka: /^"Timestamp \d+ of message with offset \d is out of range\./,
     ours: /^"Timestamp \d+ of message with offset \d is out of range\./,
-    reason: "the range goes by each broker's clock",
+    reason: "the allowed range depends on each broker's clock",
   },
   {
     step: /^produce records: null$/,
     path: /^$/,
-    kafka: /^"no answer"$/,
-    reason: "Kafka fails over a partition without records, and never answers",
+    kafka: /^"no response"$/,
+    reason: "Kafka fails on a partition with null records and never responds",
   },
   {
-    step: /^(?:fetch|whether a fetch waits:) a (?:partition|topic) that is not there/,
+    step: /^(?:fetch|fetch wait:) an unknown (?:partition|topic)/,
     path: /^Responses\[.+\]\.Partitions\[\d+\]\.AbortedTransactions$/,
     kafka: /^\[\]$/,
     ours: /^null$/,
-    reason: "null says that nobody asked for them, which is so",
+    reason: "null indicates that aborted transactions were not requested, which is the case",
   },
   {
-    step: /^metadata of nothing known by id$/,
+    step: /^metadata by the all-zero topic id$/,
     path: ANY,
-    reason: "an id of zeros is an unknown id: Kafka fails over it",
+    reason: "Sentinel treats the all-zero id as an unknown id; Kafka fails the request",
   },
 ];
 
 const GROUPS: readonly ExpectedDifference[] = [
   {
-    step: /^find (?:a coordinator|coordinators|a coordinator of no type)$/,
+    step: /^find (?:a coordinator|coordinators|a coordinator with an unknown key type)$/,
     path: /ErrorMessage$/,
     ours: /^null$/,
-    reason: "the number says it all: Kafka's texts are NONE, nothing, and one about old brokers",
+    reason: "the error code is sufficient; Kafka's messages are NONE, empty, or about old brokers",
   },
   {
-    step: /^describe a group without a name$/,
+    step: /^describe a group with an empty id$/,
     path: /^Groups\[""\]\./,
-    reason: "a group without a name is INVALID_GROUP_ID: Kafka looks for it",
+    reason: "an empty group id is INVALID_GROUP_ID; Kafka looks it up",
   },
   {
-    step: /^delete groups that are not empty or not there$/,
+    step: /^delete non-empty and unknown groups$/,
     path: /^Results\[""\]\.ErrorCode$/,
     kafka: /^69$/,
     ours: /^24$/,
-    reason: "a group without a name is INVALID_GROUP_ID: Kafka looks for it",
+    reason: "an empty group id is INVALID_GROUP_ID; Kafka looks it up",
   },
 ];
 
@@ -278,7 +281,7 @@ export const EXPECTED_DIFFERENCES: readonly ExpectedDifference[] = [
   ...GROUPS,
 ];
 
-export function isExpected(row: ExpectedDifference, step: string, difference: Difference): boolean {
-  return row.step.test(step) && row.path.test(difference.path) &&
-    (row.kafka?.test(difference.kafka) ?? true) && (row.ours?.test(difference.ours) ?? true);
+export function isExpected(entry: ExpectedDifference, step: string, difference: Difference): boolean {
+  return entry.step.test(step) && entry.path.test(difference.path) &&
+    (entry.kafka?.test(difference.kafka) ?? true) && (entry.ours?.test(difference.ours) ?? true);
 }

@@ -1,7 +1,7 @@
 /**
- * Kafka's own message definitions (`common/message/*.json` of its client library) and a codec that interprets them. It
- * shares nothing with the broker's codec, so that a mistake in one is not repeated in the other. For tests: slow, and
- * trusting about sizes.
+ * Loads Kafka's message definitions (`common/message/*.json` in its client library) and interprets them with a generic
+ * codec. The codec shares no code with the broker's, so that a bug in one is not repeated in the other. For tests only:
+ * it is slow and does not validate sizes.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
@@ -28,7 +28,7 @@ export interface MessageDefinition {
   readonly commonStructs?: readonly FieldDefinition[];
 }
 
-/** A message as JSON shows it: numbers (as text beyond 2^53), uuids in base64url, bytes in hex. */
+/** A message as JSON: integers beyond 2^53 are strings, UUIDs are base64url, and bytes are hex. */
 export type Message = Readonly<Record<string, unknown>>;
 
 /** The definitions of one API. */
@@ -37,7 +37,7 @@ export interface ApiDefinition {
   readonly response: MessageDefinition;
 }
 
-/** Every API's definitions by its key, unpacked from the client library's jar in `libraries` into `cache`. */
+/** Returns the definitions of all APIs by API key, extracting them from the client jar in `libraries` into `cache`. */
 export function loadApiDefinitions(libraries: string, cache: string): Map<number, ApiDefinition> {
   const folder = join(cache, "messages");
   if (!existsSync(folder)) {
@@ -65,17 +65,17 @@ export function loadApiDefinitions(libraries: string, cache: string): Map<number
   );
 }
 
-/** Whether a version lies in `3+`, `0-5`, `4` or `none`. */
+/** Returns whether `version` is in a range such as `3+`, `0-5`, `4` or `none`. */
 export function isInVersions(versions: string | undefined, version: number): boolean {
   if (versions === undefined || versions === "none") return false;
   const match = /^(\d+)(?:(\+)|-(\d+))?$/.exec(versions);
-  if (match === null) throw new Error(`versions ${versions}`);
+  if (match === null) throw new Error(`invalid version range: ${versions}`);
   const first = Number(match[1]);
   const last = match[2] === "+" ? Infinity : Number(match[3] ?? match[1]);
   return version >= first && version <= last;
 }
 
-/** First and last of a definition's versions. */
+/** Returns the lowest and highest valid version of a definition. */
 export function versionRange(definition: MessageDefinition): [number, number] {
   const [first, last = first] = definition.validVersions.split("-").map(Number);
   return [first!, last!];
@@ -85,18 +85,20 @@ export function isFlexible(definition: MessageDefinition, version: number): bool
   return isInVersions(definition.flexibleVersions, version);
 }
 
-/** The message's bytes at a version. Fields that are left out take their defaults; those the version lacks are left out. */
+/**
+ * Encodes a message at `version`. Omitted fields take their defaults, and fields that the version lacks are skipped.
+ */
 export function encodeMessage(definition: MessageDefinition, version: number, message: Message): Uint8Array {
-  const out = new Out();
+  const out = new Output();
   new Codec(definition, version).write(out, definition.fields, message);
   return out.bytes();
 }
 
-/** Fails when the bytes are not exactly one message of this version. */
+/** Throws unless `bytes` is exactly one message of this version. */
 export function decodeMessage(definition: MessageDefinition, version: number, bytes: Uint8Array): Message {
   const input = new Input(bytes);
   const message = new Codec(definition, version).read(input, definition.fields);
-  if (input.at !== bytes.length) throw new Error(`${bytes.length - input.at} bytes follow the ${definition.name}`);
+  if (input.at !== bytes.length) throw new Error(`${bytes.length - input.at} trailing bytes after ${definition.name}`);
   return message;
 }
 
@@ -111,9 +113,9 @@ class Codec {
     this.#structs = new Map((definition.commonStructs ?? []).map((struct) => [struct.name, struct.fields ?? []]));
   }
 
-  write(out: Out, fields: readonly FieldDefinition[], message: Message): void {
+  write(out: Output, fields: readonly FieldDefinition[], message: Message): void {
     for (const name of Object.keys(message)) {
-      if (!fields.some((field) => field.name === name)) throw new Error(`there is no field ${name}`);
+      if (!fields.some((field) => field.name === name)) throw new Error(`unknown field ${name}`);
     }
     const valueOf = (field: FieldDefinition): unknown =>
       Object.hasOwn(message, field.name) ? message[field.name] : this.#defaultOf(field);
@@ -122,7 +124,7 @@ class Codec {
     const tagged = this.#tagged(fields).filter((field) => Object.hasOwn(message, field.name));
     out.uvarint(tagged.length);
     for (const field of tagged) {
-      const part = new Out();
+      const part = new Output();
       this.#writeValue(part, field, field.type, valueOf(field));
       out.uvarint(field.tag!);
       out.uvarint(part.bytes().length);
@@ -140,9 +142,9 @@ class Codec {
       const size = input.uvarint();
       const end = input.at + size;
       const field = this.#tagged(fields).find((candidate) => candidate.tag === tag);
-      if (field === undefined) message[`tag ${tag}`] = hex(input.take(size));
+      if (field === undefined) message[`tag ${tag}`] = hex(input.readBytes(size));
       else message[field.name] = this.#readValue(input, field, field.type);
-      if (input.at !== end) throw new Error(`the tagged field ${tag} does not have its size`);
+      if (input.at !== end) throw new Error(`tagged field ${tag} does not match its declared size`);
     }
     return message;
   }
@@ -174,7 +176,7 @@ class Codec {
     return this.#flexible && field.flexibleVersions !== "none";
   }
 
-  #writeValue(out: Out, field: FieldDefinition, type: string, value: unknown): void {
+  #writeValue(out: Output, field: FieldDefinition, type: string, value: unknown): void {
     if (type.startsWith("[]")) {
       const items = value as readonly unknown[] | null;
       out.length(items === null ? -1 : items.length, this.#isCompact(field), 4);
@@ -236,15 +238,15 @@ class Codec {
       case "float64":
         return input.float();
       case "uuid":
-        return Buffer.from(input.take(16)).toString("base64url");
+        return Buffer.from(input.readBytes(16)).toString("base64url");
       case "string": {
         const size = input.length(this.#isCompact(field), 2);
-        return size < 0 ? null : Buffer.from(input.take(size)).toString("utf8");
+        return size < 0 ? null : Buffer.from(input.readBytes(size)).toString("utf8");
       }
       case "bytes":
       case "records": {
         const size = input.length(this.#isCompact(field), 4);
-        return size < 0 ? null : hex(input.take(size));
+        return size < 0 ? null : hex(input.readBytes(size));
       }
       default:
         if (isInVersions(field.nullableVersions, this.#version) && !field.type.startsWith("[]")) {
@@ -259,7 +261,7 @@ const INT_BYTES = { int8: 1, int16: 2, uint16: 2, int32: 4, uint32: 4, int64: 8 
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
-class Out {
+class Output {
   readonly #parts: Uint8Array[] = [];
 
   raw(bytes: Uint8Array): void {
@@ -304,27 +306,29 @@ class Input {
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  take(size: number): Uint8Array {
-    if (size < 0 || this.at + size > this.#bytes.length) throw new Error(`${size} bytes are asked for at ${this.at}`);
+  readBytes(size: number): Uint8Array {
+    if (size < 0 || this.at + size > this.#bytes.length) {
+      throw new Error(`cannot read ${size} bytes at position ${this.at}`);
+    }
     this.at += size;
     return this.#bytes.subarray(this.at - size, this.at);
   }
 
   int(size: number): number | string {
-    const bytes = Buffer.from(this.take(size));
+    const bytes = Buffer.from(this.readBytes(size));
     if (size < 8) return bytes.readIntBE(0, size);
     const value = bytes.readBigInt64BE();
     return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   }
 
   float(): number {
-    return Buffer.from(this.take(8)).readDoubleBE();
+    return Buffer.from(this.readBytes(8)).readDoubleBE();
   }
 
   uvarint(): number {
     let value = 0;
     for (let factor = 1;; factor *= 128) {
-      const byte = this.take(1)[0]!;
+      const byte = this.readBytes(1)[0]!;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) return value;
     }

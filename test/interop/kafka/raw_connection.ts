@@ -1,19 +1,19 @@
-/** One connection to a broker, on which requests go out as bytes and answers come back as bytes. */
+/** A broker connection that sends requests and receives responses as raw frames. */
 import { createConnection } from "node:net";
 import type { Socket } from "node:net";
 import { type ApiDefinition, decodeMessage, encodeMessage, isFlexible, type Message } from "./message_definitions.ts";
 
-/** The broker closed the connection in place of an answer. */
+/** The broker closed the connection instead of responding. */
 export const CLOSED = "connection closed";
-/** The broker said nothing for `ANSWER_MS`. */
-export const SILENCE = "no answer";
-const ANSWER_MS = 10_000;
+/** The broker did not respond within `RESPONSE_TIMEOUT_MS`. */
+export const NO_RESPONSE = "no response";
+const RESPONSE_TIMEOUT_MS = 10_000;
 const API_VERSIONS = 18;
 
 export class RawConnection {
   readonly #socket: Socket;
   #received = Buffer.alloc(0);
-  #ended = false;
+  #closed = false;
   #wake: () => void = () => {};
   #correlationId = 0;
 
@@ -24,7 +24,7 @@ export class RawConnection {
       this.#wake();
     });
     const end = (): void => {
-      this.#ended = true;
+      this.#closed = true;
       this.#wake();
     };
     socket.on("close", end);
@@ -41,14 +41,14 @@ export class RawConnection {
   }
 
   get isOpen(): boolean {
-    return !this.#ended;
+    return !this.#closed;
   }
 
   close(): void {
     this.#socket.destroy();
   }
 
-  /** One request and its answer. `body`: the message, or its bytes. */
+  /** Sends one request and returns its response. `body` is the message or its encoded bytes. */
   async call(api: ApiDefinition, version: number, body: Message | Uint8Array): Promise<Message | string> {
     const bytes = body instanceof Uint8Array ? body : encodeMessage(api.request, version, body);
     const correlationId = this.#correlationId++;
@@ -61,12 +61,15 @@ export class RawConnection {
     return decodeMessage(api.response, version, frame.subarray(hasTags ? 5 : 4));
   }
 
-  /** One request that may be none: any key, any version, any bytes. Its answer unread, or what became of the connection. */
+  /**
+   * Sends a possibly invalid request, with any key, version and body. Returns the undecoded response, `CLOSED` or
+   * `NO_RESPONSE`.
+   */
   async callRaw(apiKey: number, version: number, flexible: boolean, body: Uint8Array): Promise<Buffer | string> {
     return await this.exchange(header(apiKey, version, this.#correlationId++, flexible), body);
   }
 
-  /** Sends one frame of these parts; the frame that comes back without its length, or `CLOSED`, or `SILENCE`. */
+  /** Sends `parts` as one frame. Returns the response frame without its length prefix, `CLOSED` or `NO_RESPONSE`. */
   async exchange(...parts: readonly Uint8Array[]): Promise<Buffer | string> {
     const payload = Buffer.concat(parts);
     const size = Buffer.alloc(4);
@@ -76,13 +79,13 @@ export class RawConnection {
     const timer = setTimeout(() => {
       timedOut = true;
       this.#wake();
-    }, ANSWER_MS);
+    }, RESPONSE_TIMEOUT_MS);
     try {
       while (true) {
-        const frame = this.#takeFrame();
+        const frame = this.#nextFrame();
         if (frame !== null) return frame;
-        if (this.#ended) return CLOSED;
-        if (timedOut) return SILENCE;
+        if (this.#closed) return CLOSED;
+        if (timedOut) return NO_RESPONSE;
         await new Promise<void>((resolve) => this.#wake = resolve);
       }
     } finally {
@@ -90,7 +93,7 @@ export class RawConnection {
     }
   }
 
-  #takeFrame(): Buffer | null {
+  #nextFrame(): Buffer | null {
     if (this.#received.length < 4) return null;
     const size = this.#received.readInt32BE(0);
     if (this.#received.length < 4 + size) return null;

@@ -1,36 +1,39 @@
-/** One request that is sent to Kafka and to us. */
+/** A step of the differential test: one request that is sent to both Kafka and Sentinel. */
 import type { Message } from "./message_definitions.ts";
 
-/** What a request is made of: where it goes, and what earlier answers of the same broker said. */
+/** The inputs for building a request: its version, and values saved from the same broker's earlier responses. */
 export interface StepContext {
   readonly version: number;
-  /** What an earlier step kept. Fails when it kept nothing. */
+  /** Returns a value saved by an earlier step's `keep`. Throws if there is none. */
   recall(name: string): string;
 }
 
 export interface Step {
-  /** Says what is tried; unique in all scripts, and how the table of differences names it. */
+  /** Describes the request. Must be unique across all scripts, because `differences.ts` matches steps by name. */
   readonly name: string;
-  /** Key of the API. */
+  /** The API key. */
   readonly api: number;
-  /** Default: all that both serve. */
+  /** Selects the versions to test. Defaults to all versions that both brokers support. */
   readonly versions?: (version: number) => boolean;
-  /** The message, or its bytes. */
+  /** The message or its encoded bytes. */
   readonly request: Message | Uint8Array | ((context: StepContext) => Message | Uint8Array);
-  /** What later steps need of the answer, by a name of the step's choice. */
-  readonly keep?: (answer: Message, version: number) => Readonly<Record<string, string>>;
+  /** Extracts named values from the response for later steps. */
+  readonly keep?: (response: Message, version: number) => Readonly<Record<string, string>>;
   /**
-   * The request changes nothing, and is sent to Kafka again while the answers differ, for a while: its broker learns of
-   * a change a little after the controller has acknowledged it.
+   * Marks a read-only request, which is retried against Kafka for a short time while the responses differ. Kafka's
+   * broker learns of a change slightly after the controller has acknowledged it.
    */
   readonly isRead?: boolean;
-  /** Whether the answer takes this long is compared too. */
+  /** If set, the comparison includes whether the response took at least this long. */
   readonly waitMs?: number;
-  /** The request changes nothing, and is sent to each broker again until its answer is this: what was begun is done. */
-  readonly isSettled?: (answer: Message) => boolean;
+  /**
+   * If set, the request is retried against each broker until the response satisfies this predicate, to wait for an
+   * earlier change to complete. The request must be safe to repeat.
+   */
+  readonly isSettled?: (response: Message) => boolean;
 }
 
-/** Steps that build on each other, run in their order. */
+/** A sequence of dependent steps, run in order. */
 export interface Script {
   readonly name: string;
   readonly steps: readonly Step[];

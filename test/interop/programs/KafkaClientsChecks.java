@@ -46,7 +46,7 @@ import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Kafka's own Java client against a broker; prints the lines that test/clients/checks.mjs describes. */
+/** Runs the Java client checks against a broker. See test/clients/checks.mjs for the output format. */
 public final class KafkaClientsChecks {
     private static final int WAIT_S_MAX = 40;
     private static String broker;
@@ -67,9 +67,9 @@ public final class KafkaClientsChecks {
         }
     }
 
-    static void equal(Object found, Object wanted, String what) {
-        if (!Objects.equals(found, wanted)) {
-            String text = what + " is " + found + ", not " + wanted;
+    static void equal(Object found, Object expected, String what) {
+        if (!Objects.equals(found, expected)) {
+            String text = what + ": expected " + expected + ", got " + found;
             throw new AssertionError(text.substring(0, Math.min(400, text.length())));
         }
     }
@@ -77,7 +77,7 @@ public final class KafkaClientsChecks {
     static void until(Callable<Boolean> isDone, Callable<String> what) throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(WAIT_S_MAX);
         while (!isDone.call()) {
-            if (System.nanoTime() > end) throw new AssertionError("not after " + WAIT_S_MAX + " s: " + what.call());
+            if (System.nanoTime() > end) throw new AssertionError("timed out after " + WAIT_S_MAX + " s: " + what.call());
             Thread.sleep(20);
         }
     }
@@ -93,7 +93,7 @@ public final class KafkaClientsChecks {
     static String createTopic(String name, int partitions, Map<String, String> config) throws Exception {
         String topic = fresh(name);
         result(admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 1).configs(config))).all());
-        until(() -> isServed(topic, partitions), () -> "every partition is served");
+        until(() -> hasReadyLeaders(topic, partitions), () -> "every partition has a leader");
         return topic;
     }
 
@@ -101,12 +101,12 @@ public final class KafkaClientsChecks {
         return createTopic(name, partitions, Map.of());
     }
 
-    /** Kafka's metadata names leaders that do not know of it yet; a listing of offsets is answered by them. */
-    static boolean isServed(String topic, int partitions) throws Exception {
-        Map<TopicPartition, OffsetSpec> asked = new HashMap<>();
-        for (int index = 0; index < partitions; index++) asked.put(new TopicPartition(topic, index), OffsetSpec.latest());
+    /** Uses ListOffsets, which only leaders serve, because Kafka's metadata can list leaders that are not ready yet. */
+    static boolean hasReadyLeaders(String topic, int partitions) throws Exception {
+        Map<TopicPartition, OffsetSpec> requested = new HashMap<>();
+        for (int index = 0; index < partitions; index++) requested.put(new TopicPartition(topic, index), OffsetSpec.latest());
         try {
-            result(admin.listOffsets(asked).all());
+            result(admin.listOffsets(requested).all());
             return true;
         } catch (ExecutionException notYet) {
             return false;
@@ -193,7 +193,7 @@ public final class KafkaClientsChecks {
     }
 
     static void produceChecks() {
-        check("produce", "keys and values of all shapes, acks all", () -> {
+        check("produce", "edge-case keys and values with acks=all", () -> {
             String topic = createTopic("shapes", 1);
             String[][] shapes = {{"plain", "value"}, {null, "without a key"}, {"tombstone", null}, {"", ""},
                 {"ключ 鍵", "значение 💡"}, {"large", "Sentinel ".repeat(20000)}};
@@ -205,30 +205,30 @@ public final class KafkaClientsChecks {
             for (ConsumerRecord<byte[], byte[]> record : readAll(topic, 1, shapes.length)) {
                 found.add(Arrays.asList(text(record.key()), text(record.value())));
             }
-            equal(found, Arrays.stream(shapes).map(Arrays::asList).collect(Collectors.toList()), "what is read");
+            equal(found, Arrays.stream(shapes).map(Arrays::asList).collect(Collectors.toList()), "consumed records");
         });
         for (String acks : List.of("1", "0")) {
             check("produce", "acks " + acks, () -> {
                 String topic = createTopic("acks-" + acks, 1);
                 produce(topic, numbered(1000, 0), Map.of("acks", acks, "enable.idempotence", false));
-                equal(values(readAll(topic, 1, 1000)), numbered(1000, 0), "what is read");
+                equal(values(readAll(topic, 1, 1000)), numbered(1000, 0), "consumed records");
             });
         }
-        check("produce", "a topic that the producer creates", () -> {
+        check("produce", "topic auto-creation", () -> {
             String topic = fresh("created-by-producing");
             produce(topic, numbered(1, 0), Map.of());
-            equal(values(readAll(topic, leaders(topic), 1)), numbered(1, 0), "what is read");
+            equal(values(readAll(topic, leaders(topic), 1)), numbered(1, 0), "consumed records");
         });
-        check("produce", "a record that is too large for the topic is refused", () -> {
+        check("produce", "an oversized record is rejected", () -> {
             String topic = createTopic("too-large", 1, Map.of("max.message.bytes", "20000"));
             try {
                 produce(topic, List.of("a".repeat(30000)), Map.of());
-                throw new AssertionError("it is taken");
-            } catch (ExecutionException refused) {
-                equal(refused.getCause().getClass(), RecordTooLargeException.class, "the refusal");
+                throw new AssertionError("the oversized record was accepted");
+            } catch (ExecutionException rejection) {
+                equal(rejection.getCause().getClass(), RecordTooLargeException.class, "the exception");
             }
         });
-        check("headers", "several, of one name, null, empty and binary", () -> {
+        check("headers", "multiple, duplicate, null, empty and binary headers", () -> {
             String topic = createTopic("headers", 1);
             List<Header> headers = List.of(new RecordHeader("one", bytes("1")), new RecordHeader("one", bytes("2")),
                 new RecordHeader("null", (byte[]) null), new RecordHeader("", bytes("")),
@@ -242,17 +242,17 @@ public final class KafkaClientsChecks {
         for (String codec : List.of("none", "gzip", "snappy", "lz4", "zstd")) {
             check("codecs", codec, () -> {
                 String topic = createTopic("codec-" + codec, 1);
-                List<String> wanted = numbered(5000, 0).stream().map(value -> value.repeat(20)).collect(Collectors.toList());
-                produce(topic, wanted, Map.of("compression.type", codec, "linger.ms", 5));
-                equal(values(readAll(topic, 1, 5000)), wanted, "what is read");
+                List<String> expected = numbered(5000, 0).stream().map(value -> value.repeat(20)).collect(Collectors.toList());
+                produce(topic, expected, Map.of("compression.type", codec, "linger.ms", 5));
+                equal(values(readAll(topic, 1, 5000)), expected, "consumed records");
             });
         }
-        check("idempotent", "50,000 records, five requests in flight, each record once and in order", () -> {
+        check("idempotent", "50,000 records are stored exactly once and in order, with five requests in flight", () -> {
             String topic = createTopic("idempotent", 1);
             produce(topic, numbered(50000, 0), Map.of("enable.idempotence", true, "batch.size", 4000));
-            equal(values(readAll(topic, 1, 50000)), numbered(50000, 0), "what is read");
+            equal(values(readAll(topic, 1, 50000)), numbered(50000, 0), "consumed records");
         });
-        check("offsets by time", "the first offset at or after a time; start, end, newest; none after the last", () -> {
+        check("offsets by time", "by timestamp, earliest, latest and max timestamp; none after the last record", () -> {
             String topic = createTopic("times", 1);
             TopicPartition partition = new TopicPartition(topic, 0);
             long start = System.currentTimeMillis() - 100_000;
@@ -264,8 +264,8 @@ public final class KafkaClientsChecks {
             List<Long> found = new ArrayList<>();
             try (KafkaConsumer<byte[], byte[]> consumer = consumer(fresh("times"), Map.of())) {
                 for (long at : new long[] {start - 1, start, start + 3500, start + 9000, start + 9001}) {
-                    OffsetAndTimestamp answer = consumer.offsetsForTimes(Map.of(partition, at)).get(partition);
-                    found.add(answer == null ? -1 : answer.offset());
+                    OffsetAndTimestamp match = consumer.offsetsForTimes(Map.of(partition, at)).get(partition);
+                    found.add(match == null ? -1 : match.offset());
                 }
             }
             equal(found, List.of(0L, 0L, 4L, 9L, -1L), "offsets for times");
@@ -290,7 +290,7 @@ public final class KafkaClientsChecks {
     }
 
     static void groupChecks() {
-        // The heartbeat of the consumer protocol (KIP-848).
+        // 68 is the API key of ConsumerGroupHeartbeat (KIP-848).
         String apis = System.getenv().getOrDefault("SENTINEL_BROKER_APIS", "68");
         boolean offersConsumerProtocol = List.of(apis.split(",")).contains("68");
         for (String name : new TreeSet<>(GROUP_OPTIONS.keySet())) {
@@ -299,23 +299,23 @@ public final class KafkaClientsChecks {
                 continue;
             }
             Map<String, Object> options = GROUP_OPTIONS.get(name);
-            check("group", name + ": commits are kept, the next member goes on after them", () -> {
+            check("group", name + ": a new member resumes from the committed offsets", () -> {
                 String topic = createTopic("group", 3);
                 String group = fresh("group");
                 for (int from : new int[] {0, 40}) {
                     produce(topic, numbered(40, from), Map.of());
                     try (KafkaConsumer<byte[], byte[]> member = consumer(group, options)) {
                         member.subscribe(List.of(topic));
-                        equal(new TreeSet<>(values(take(member, 40))), new TreeSet<>(numbered(40, from)), "what is given");
+                        equal(new TreeSet<>(values(take(member, 40))), new TreeSet<>(numbered(40, from)), "consumed records");
                         member.commitSync();
                     }
                     equal(committed(group), from + 40L, "the sum of committed offsets");
                 }
             });
-            check("rebalance", name + ": members come and go while a producer writes, no record is missed",
+            check("rebalance", name + ": no record is missed while members join and leave during produce",
                 () -> rebalance(options));
         }
-        check("group", "static member; list, describe, offsets: set, delete; delete the group", () -> {
+        check("group", "static member; list, describe, alter and delete offsets, delete the group", () -> {
             String topic = createTopic("group-admin", 1);
             String group = fresh("group-admin");
             produce(topic, numbered(5, 0), Map.of());
@@ -337,7 +337,7 @@ public final class KafkaClientsChecks {
                 Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(2))).all());
             try (KafkaConsumer<byte[], byte[]> member = consumer(group, Map.of("enable.auto.commit", false))) {
                 member.subscribe(List.of(topic));
-                equal(values(take(member, 3)), numbered(3, 2), "after the seek");
+                equal(values(take(member, 3)), numbered(3, 2), "records after the offset reset");
             }
             result(admin.deleteConsumerGroupOffsets(group, Set.of(new TopicPartition(topic, 0))).all());
             equal(committed(group), 0L, "offsets after their deletion");
@@ -398,21 +398,21 @@ public final class KafkaClientsChecks {
     }
 
     static void adminChecks() {
-        check("admin", "topics: create, refuse a second, list, grow, delete", () -> {
+        check("admin", "topics: create, reject a duplicate, list, add partitions, delete", () -> {
             String topic = createTopic("admin", 2, Map.of("retention.ms", "123456"));
             try {
                 result(admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all());
-                throw new AssertionError("created again");
-            } catch (ExecutionException refused) {
-                equal(refused.getCause().getClass(), TopicExistsException.class, "the refusal");
+                throw new AssertionError("the duplicate topic was not rejected");
+            } catch (ExecutionException rejection) {
+                equal(rejection.getCause().getClass(), TopicExistsException.class, "the exception");
             }
             equal(result(admin.listTopics().names()).contains(topic), true, "listed");
             result(admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(5))).all());
             until(() -> leaders(topic) == 5, () -> "five partitions");
             result(admin.deleteTopics(List.of(topic)).all());
-            until(() -> !result(admin.listTopics().names()).contains(topic), () -> "the topic is gone");
+            until(() -> !result(admin.listTopics().names()).contains(topic), () -> "the topic is deleted");
         });
-        check("admin", "settings: describe, set, delete one", () -> {
+        check("admin", "configs: describe, set, delete one", () -> {
             String topic = createTopic("config", 1, Map.of("retention.ms", "123456"));
             ConfigResource resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
             equal(configOf(resource, "retention.ms"), "123456", "retention.ms");
@@ -426,7 +426,7 @@ public final class KafkaClientsChecks {
             TopicPartition partition = new TopicPartition(topic, 0);
             produce(topic, numbered(10, 0), Map.of());
             var deleted = admin.deleteRecords(Map.of(partition, RecordsToDelete.beforeOffset(4)));
-            equal(result(deleted.lowWatermarks().get(partition)).lowWatermark(), 4L, "the start");
+            equal(result(deleted.lowWatermarks().get(partition)).lowWatermark(), 4L, "log start offset");
             int id = result(admin.describeCluster().controller()).id();
             var directories = result(admin.describeLogDirs(List.of(id)).allDescriptions()).get(id).values();
             long size = directories.stream().flatMap(directory -> directory.replicaInfos().entrySet().stream())

@@ -3,7 +3,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Kafka's own Java client as a producer for test/faults/cluster/producer_program.ts. */
+/** A Java producer for test/faults/cluster/producer_program.ts. */
 public final class KafkaClientsProducer {
     private static volatile boolean isStopping = false;
 
@@ -20,8 +20,8 @@ public final class KafkaClientsProducer {
             for (int number = 0; !isStopping; number++) {
                 int sent = number;
                 var record = new ProducerRecord<String, String>(topic, number % partitions, null, args[3] + " " + number);
-                producer.send(record, (place, error) -> System.out.println(
-                        error == null ? place.partition() + " " + place.offset() + " " + sent : "error " + error));
+                producer.send(record, (metadata, error) -> System.out.println(
+                        error == null ? metadata.partition() + " " + metadata.offset() + " " + sent : "error " + error));
                 Thread.sleep(10);
             }
         }

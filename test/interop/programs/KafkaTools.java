@@ -15,16 +15,16 @@ import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.common.utils.Exit;
 
 /**
- * Runs Kafka's own tools one after the other in one JVM, whose start costs more than most of them: a line of standard
- * input is a command, `class TAB base64 of the tool's standard input TAB argument…`; the answer is a line `exit code TAB
- * base64 of its standard output TAB base64 of its standard error`.
+ * Runs Kafka's tools one after another in one JVM, because starting a JVM takes longer than most of them. Each line of
+ * stdin is a command: `class TAB base64 of the tool's stdin TAB argument…`. Each response is one line:
+ * `exit code TAB base64 of stdout TAB base64 of stderr`.
  */
 public final class KafkaTools {
     private static final long RUN_MS_MAX = 60_000;
-    private static final int CUT_OFF = 124;
+    private static final int TIMEOUT_EXIT_CODE = 124;
 
     public static void main(String[] args) throws Exception {
-        PrintStream answers = System.out;
+        PrintStream responses = System.out;
         BufferedReader commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = commands.readLine(); line != null; line = commands.readLine()) {
             String[] parts = line.split("\t", -1);
@@ -34,8 +34,8 @@ public final class KafkaTools {
             System.setErr(new PrintStream(errors, true, StandardCharsets.UTF_8));
             System.setIn(new ByteArrayInputStream(Base64.getDecoder().decode(parts[1])));
             int code = run(parts[0], Arrays.copyOfRange(parts, 2, parts.length));
-            answers.println(code + "\t" + encoded(out) + "\t" + encoded(errors));
-            answers.flush();
+            responses.println(code + "\t" + encoded(out) + "\t" + encoded(errors));
+            responses.flush();
         }
         Runtime.getRuntime().halt(0);
     }
@@ -46,7 +46,7 @@ public final class KafkaTools {
 
     private static int run(String tool, String[] args) throws Exception {
         CompletableFuture<Integer> code = new CompletableFuture<>();
-        // Nothing of a tool runs after its exit, as nothing would run in a process that has ended.
+        // Park the thread forever, so that no tool code runs after exit(), as in a real process.
         Exit.Procedure leave = (status, message) -> {
             code.complete(status);
             while (true) LockSupport.park();
@@ -59,7 +59,7 @@ public final class KafkaTools {
         try {
             return code.get(RUN_MS_MAX, TimeUnit.MILLISECONDS);
         } catch (TimeoutException late) {
-            return CUT_OFF;
+            return TIMEOUT_EXIT_CODE;
         }
     }
 

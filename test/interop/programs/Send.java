@@ -9,7 +9,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Sends the lines of its input as a user: Send HOST:PORT TOPIC USER PASSWORD. Fails as the client does. */
+/** Produces each line of stdin: Send HOST:PORT TOPIC USER PASSWORD. Fails on a client error. */
 class Send {
   public static void main(String[] args) throws Exception {
     String mechanism = System.getenv().getOrDefault("SEND_MECHANISM", "PLAIN");

@@ -1,4 +1,4 @@
-"""aiokafka against a broker: aiokafka_checks.py HOST:PORT. Prints the lines of test/clients/checks.mjs."""
+"""Runs the aiokafka checks: aiokafka_checks.py HOST:PORT. See test/clients/checks.mjs for the output format."""
 
 import asyncio
 import sys
@@ -29,15 +29,15 @@ async def until(is_done, what):
     end = time.monotonic() + WAIT_S_MAX
     while not await is_done():
         if time.monotonic() > end:
-            raise AssertionError(f"after {WAIT_S_MAX} s not yet: {what}")
+            raise AssertionError(f"timed out after {WAIT_S_MAX} s waiting for: {what}")
         await asyncio.sleep(0.02)
 
 
 async def create_topic(name, partitions=1, configs=None):
     topic = fresh(f"aiokafka-{name}")
     async with Admin() as admin:
-        answer = await admin.create_topics([NewTopic(topic, partitions, 1, topic_configs=configs or {})])
-        equal([error[1] for error in answer.topic_errors], [0], "the error")
+        result = await admin.create_topics([NewTopic(topic, partitions, 1, topic_configs=configs or {})])
+        equal([error[1] for error in result.topic_errors], [0], "the error")
 
         async def has_leaders():
             described = (await admin.describe_topics([topic]))[0]
@@ -48,7 +48,7 @@ async def create_topic(name, partitions=1, configs=None):
 
 
 async def produce(topic, records, **options):
-    """Sends records as values or dicts; fails when one of them does."""
+    """Sends records, given as values or dicts. Raises if any send fails."""
     async with AIOKafkaProducer(**{**BASE, "linger_ms": 2, **options}) as producer:
         sent = [
             await producer.send(topic, **(one if isinstance(one, dict) else {"value": one})) for one in records
@@ -89,7 +89,7 @@ def member(group, topic):
     )
 
 
-@check("produce", "keys and values of all shapes, acks all")
+@check("produce", "edge-case keys and values with acks=all")
 async def _():
     topic = await create_topic("shapes")
     await produce(topic, [{"key": key, "value": value} for key, value in SHAPES], acks="all")
@@ -105,19 +105,19 @@ for acks in [1, 0]:
         equal(values_of(await read_all(topic, 1000)), numbered(1000))
 
 
-@check("produce", "a record that is too large is refused, those beside it are not")
+@check("produce", "an oversized record is rejected and the next one is accepted")
 async def _():
     topic = await create_topic("too-large", configs={"max.message.bytes": "20000"})
     try:
         await produce(topic, [b"a" * 30000])
-        raise AssertionError("it is taken")
+        raise AssertionError("the oversized record was accepted")
     except MessageSizeTooLargeError:
         pass
     await produce(topic, [b"small"])
     equal(values_of(await read_all(topic, 1)), [b"small"])
 
 
-@check("headers", "several, of one name, empty and binary")
+@check("headers", "multiple, duplicate, empty and binary headers")
 async def _():
     topic = await create_topic("headers")
     await produce(topic, [{"value": b"v", "headers": HEADERS}])
@@ -134,14 +134,14 @@ for codec in [None, "gzip", "snappy", "lz4", "zstd"]:
         equal(values_of(await read_all(topic, 2000)), values)
 
 
-@check("idempotent", "10,000 records, each once and in order")
+@check("idempotent", "10,000 records are stored exactly once and in order")
 async def _():
     topic = await create_topic("idempotent")
     await produce(topic, numbered(10000), enable_idempotence=True)
     equal(values_of(await read_all(topic, 10000)), numbered(10000))
 
 
-@check("offsets by time", "the first offset at or after a time; start, end; none after the last")
+@check("offsets by time", "by timestamp, earliest and latest; none after the last record")
 async def _():
     topic = await create_topic("times")
     start = int(time.time() * 1000) - 100_000
@@ -150,14 +150,14 @@ async def _():
     found = []
     async with AIOKafkaConsumer(**BASE) as consumer:
         for after in [-1, 0, 3500, 9000, 9001]:
-            answer = (await consumer.offsets_for_times({partition: start + after}))[partition]
-            found.append(None if answer is None else answer.offset)
+            result = (await consumer.offsets_for_times({partition: start + after}))[partition]
+            found.append(None if result is None else result.offset)
         found.append((await consumer.beginning_offsets([partition]))[partition])
         found.append((await consumer.end_offsets([partition]))[partition])
     equal(found, [0, 0, 4, 9, None, 0, 10])
 
 
-@check("group", "commits are kept, the next member goes on after them; list and offsets of the group")
+@check("group", "a new member resumes from the committed offsets; list the group and its offsets")
 async def _():
     topic, group = await create_topic("group", 3), fresh("aiokafka-group")
     for start in [0, 40]:
@@ -172,7 +172,7 @@ async def _():
         equal((group, "consumer") in await admin.list_consumer_groups(), True, "listed")
 
 
-@check("rebalance", "members come and go while a producer writes, no record is missed")
+@check("rebalance", "no record is missed while members join and leave during produce")
 async def _():
     topic, group, count = await create_topic("rebalance", 6), fresh("aiokafka-rebalance"), 1000
     seen, stops, members = set(), [], []
@@ -208,7 +208,7 @@ async def _():
         await asyncio.gather(*members)
 
 
-@check("admin", "topics: create, refuse a second, grow, delete")
+@check("admin", "topics: create, reject a duplicate, add partitions, delete")
 async def _():
     topic = await create_topic("admin", 2)
     async with Admin() as admin:
@@ -222,20 +222,20 @@ async def _():
         await until(has_grown, "five partitions")
         await admin.delete_topics([topic])
 
-        async def is_gone():
+        async def is_deleted():
             return topic not in await admin.list_topics()
 
-        await until(is_gone, "the topic is gone")
+        await until(is_deleted, "the topic is deleted")
 
 
-@check("admin", "settings: describe, set one")
+@check("admin", "configs: describe, set one")
 async def _():
     topic = await create_topic("config", configs={"retention.ms": "123456"})
     async with Admin() as admin:
 
         async def read():
-            answers = await admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
-            return {entry[0]: entry[1] for entry in answers[0].resources[0][4]}["retention.ms"]
+            results = await admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
+            return {entry[0]: entry[1] for entry in results[0].resources[0][4]}["retention.ms"]
 
         equal(await read(), "123456")
         changed = ConfigResource(ConfigResourceType.TOPIC, topic, {"retention.ms": "654321"})

@@ -1,4 +1,4 @@
-"""What the Python programs share: the lines that test/clients/checks.mjs describes."""
+"""Shared helpers for the Python programs. The output format is described in test/clients/checks.mjs."""
 
 import asyncio
 import inspect
@@ -6,13 +6,13 @@ import os
 import time
 import uuid
 
-# A check that waits longer than that for anything never gets it.
+# A wait that takes longer than this is considered hung.
 WAIT_S_MAX = 40
 NODES = int(os.environ.get("SENTINEL_TEST_NODES", "1"))
 
 
 def check(capability, what):
-    """Runs the function below it, at once, and prints how it went."""
+    """A decorator that runs the function immediately as a check and prints the result."""
 
     def run(body):
         try:
@@ -21,37 +21,37 @@ def check(capability, what):
             else:
                 body()
             print(f"ok {capability}: {what}", flush=True)
-        except Exception as error:  # what a check throws is its failure
+        except Exception as error:  # any exception fails the check
             reason = " ".join(f"{type(error).__name__}: {error}".split())[:500]
             print(f"failed {capability}: {what}: {reason}", flush=True)
 
     return run
 
 
-def equal(found, wanted, what="value"):
-    if found != wanted:
-        raise AssertionError(f"{what} is {str(found)[:200]}, not {str(wanted)[:200]}")
+def equal(found, expected, what="value"):
+    if found != expected:
+        raise AssertionError(f"{what}: expected {str(expected)[:200]}, got {str(found)[:200]}")
 
 
 def until(is_done, what):
     end = time.monotonic() + WAIT_S_MAX
     while not is_done():
         if time.monotonic() > end:
-            raise AssertionError(f"after {WAIT_S_MAX} s not yet: {what()}")
+            raise AssertionError(f"timed out after {WAIT_S_MAX} s waiting for: {what()}")
         time.sleep(0.02)
 
 
 def fresh(name):
-    """A name that no run before has used."""
+    """Returns a name that is unique across runs."""
     return f"{name}-{uuid.uuid4().hex[:8]}"
 
 
 def numbered(count, start=0):
-    """The values of counted records."""
+    """Returns sequentially numbered record values."""
     return [b"record %d" % index for index in range(start, start + count)]
 
 
-# Keys and values of all shapes.
+# Edge-case keys and values.
 SHAPES = [
     (b"plain", b"value"),
     (None, b"without a key"),

@@ -1,6 +1,6 @@
-"""confluent-kafka-python (the newest librdkafka) against a broker: confluent_kafka_checks.py HOST:PORT.
+"""Runs the confluent-kafka-python (latest librdkafka) checks: confluent_kafka_checks.py HOST:PORT.
 
-Prints the lines that test/clients/checks.mjs describes.
+See test/clients/checks.mjs for the output format.
 """
 
 import os
@@ -36,13 +36,13 @@ def numbered(count, start=0):
     return [value.decode() for value in checks.numbered(count, start)]
 
 
-def settled(futures):
+def results_of(futures):
     return {key: future.result(WAIT_S_MAX) for key, future in futures.items()}
 
 
 def create_topic(name, partitions=1, config=None):
     topic = fresh(name)
-    settled(admin.create_topics([NewTopic(topic, partitions, 1, config=config or {})]))
+    results_of(admin.create_topics([NewTopic(topic, partitions, 1, config=config or {})]))
     until(lambda: len(metadata_of(topic)) == partitions, lambda: "every partition has a leader")
     return topic
 
@@ -53,7 +53,7 @@ def metadata_of(topic):
 
 
 def produce(topic, records, **options):
-    """Sends records as (value) or dicts; raises what any delivery reports. Returns the (partition, offset)s."""
+    """Sends records, given as values or dicts. Raises on any delivery error. Returns (partition, offset) pairs."""
     failures, delivered = [], []
 
     def report(error, message):
@@ -118,7 +118,7 @@ def values_of(messages):
     return [message.value().decode() for message in messages]
 
 
-@check("produce", "keys and values of all shapes, acks all")
+@check("produce", "edge-case keys and values with acks=all")
 def _():
     topic = create_topic("shapes")
     records = [
@@ -143,19 +143,19 @@ for acks in ["1", "0"]:
         equal(values_of(read_all(topic, 1000)), numbered(1000))
 
 
-@check("produce", "a topic that the producer creates")
+@check("produce", "topic auto-creation")
 def _():
     topic = fresh("created-by-producing")
     produce(topic, numbered(1))
     equal(values_of(read_all(topic, 1, len(metadata_of(topic)))), numbered(1))
 
 
-@check("produce", "a record that is too large is refused, those beside it are not")
+@check("produce", "an oversized record is rejected and the next one is accepted")
 def _():
     topic = create_topic("too-large", config={"max.message.bytes": "20000"})
     try:
         produce(topic, ["a" * 30000])
-        raise AssertionError("it is taken")
+        raise AssertionError("the oversized record was accepted")
     except AssertionError as error:
         if "MSG_SIZE_TOO_LARGE" not in str(error):
             raise
@@ -163,7 +163,7 @@ def _():
     equal(values_of(read_all(topic, 1)), ["small"])
 
 
-@check("headers", "several, of one name, null, empty and binary")
+@check("headers", "multiple, duplicate, null, empty and binary headers")
 def _():
     topic = create_topic("headers")
     headers = [("one", b"1"), ("one", b"2"), ("null", None), ("empty", b""), ("имя", bytes([0, 255]))]
@@ -183,14 +183,14 @@ for codec in ["none", "gzip", "snappy", "lz4", "zstd"]:
         equal(values_of(read_all(topic, 5000)), values)
 
 
-@check("idempotent", "50,000 records, each once and in order")
+@check("idempotent", "50,000 records are stored exactly once and in order")
 def _():
     topic = create_topic("idempotent")
     produce(topic, numbered(50000), **{"enable.idempotence": True})
     equal(values_of(read_all(topic, 50000)), numbered(50000))
 
 
-@check("offsets by time", "the first offset at or after a time; start, end, newest; none after the last")
+@check("offsets by time", "by timestamp, earliest, latest and max timestamp; none after the last record")
 def _():
     topic = create_topic("times")
     start = int(time.time() * 1000) - 100_000
@@ -202,11 +202,11 @@ def _():
     equal(found[:4], [0, 0, 4, 9])
     equal(found[4] in (-1, -1001), True, f"after the last: {found[4]}")
     specs = [OffsetSpec.earliest(), OffsetSpec.latest(), OffsetSpec.max_timestamp(), OffsetSpec.for_timestamp(start + 1)]
-    answers = [list(settled(admin.list_offsets({TopicPartition(topic, 0): spec})).values())[0].offset for spec in specs]
-    equal(answers, [0, 10, 9, 1], "listed offsets")
+    listed = [results_of(admin.list_offsets({TopicPartition(topic, 0): spec})) for spec in specs]
+    equal([list(result.values())[0].offset for result in listed], [0, 10, 9, 1], "listed offsets")
 
 
-# The heartbeat of the consumer protocol (KIP-848).
+# 68 is the API key of ConsumerGroupHeartbeat (KIP-848).
 OFFERS_CONSUMER_PROTOCOL = "68" in os.environ.get("SENTINEL_BROKER_APIS", "68").split(",")
 
 
@@ -219,7 +219,7 @@ def offered(protocols):
 
 for protocol, options in offered({"classic": CLASSIC, "consumer": {"group.protocol": "consumer"}}).items():
 
-    @check("group", f"{protocol} protocol: commits are kept, the next member goes on after them")
+    @check("group", f"{protocol} protocol: a new member resumes from the committed offsets")
     def _():
         topic, group = create_topic("group", 3), fresh("group")
         for start in [0, 40]:
@@ -231,7 +231,7 @@ for protocol, options in offered({"classic": CLASSIC, "consumer": {"group.protoc
             equal(sorted(found), sorted(numbered(40, start)))
 
 
-@check("group", "list, describe, offsets: read, set, delete the group")
+@check("group", "list, describe, fetch and alter offsets, delete the group")
 def _():
     topic, group = create_topic("group-admin"), fresh("group-admin")
     produce(topic, numbered(5))
@@ -240,18 +240,18 @@ def _():
     consumer.commit(asynchronous=False)
     listed = admin.list_consumer_groups().result(WAIT_S_MAX).valid
     equal([one.state for one in listed if one.group_id == group], [ConsumerGroupState.STABLE], "listed")
-    described = settled(admin.describe_consumer_groups([group]))[group]
+    described = results_of(admin.describe_consumer_groups([group]))[group]
     equal((described.state, len(described.members)), (ConsumerGroupState.STABLE, 1), "described")
     consumer.close()
     request = [ConsumerGroupTopicPartitions(group)]
-    found = settled(admin.list_consumer_group_offsets(request))[group]
+    found = results_of(admin.list_consumer_group_offsets(request))[group]
     equal([one.offset for one in found.topic_partitions], [5], "committed")
     moved = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, 2)])
-    settled(admin.alter_consumer_group_offsets([moved]))
+    results_of(admin.alter_consumer_group_offsets([moved]))
     consumer = member(group, topic, **CLASSIC)
-    equal(values_of(take(consumer, 3)), numbered(3, 2), "after the seek")
+    equal(values_of(take(consumer, 3)), numbered(3, 2), "records after the offset reset")
     consumer.close()
-    settled(admin.delete_consumer_groups([group]))
+    results_of(admin.delete_consumer_groups([group]))
     listed = admin.list_consumer_groups().result(WAIT_S_MAX).valid
     equal([one for one in listed if one.group_id == group], [], "listed after the deletion")
 
@@ -303,39 +303,39 @@ for name, options in offered({
     "consumer protocol": {"group.protocol": "consumer"},
 }).items():
 
-    @check("rebalance", f"{name}: members come and go while a producer writes, no record is missed")
+    @check("rebalance", f"{name}: no record is missed while members join and leave during produce")
     def _():
         rebalance(options)
 
 
-@check("admin", "topics: create, refuse a second, describe, grow, delete")
+@check("admin", "topics: create, reject a duplicate, describe, add partitions, delete")
 def _():
     topic = create_topic("admin", 2, {"retention.ms": "123456"})
     try:
-        settled(admin.create_topics([NewTopic(topic, 1, 1)]))
-        raise AssertionError("created again")
+        results_of(admin.create_topics([NewTopic(topic, 1, 1)]))
+        raise AssertionError("the duplicate topic was not rejected")
     except KafkaException as error:
         equal(error.args[0].code(), KafkaError.TOPIC_ALREADY_EXISTS)
-    settled(admin.create_partitions([NewPartitions(topic, 5)]))
+    results_of(admin.create_partitions([NewPartitions(topic, 5)]))
     until(lambda: len(metadata_of(topic)) == 5, lambda: "five partitions")
-    settled(admin.delete_topics([topic]))
-    until(lambda: topic not in admin.list_topics(timeout=10).topics, lambda: "the topic is gone")
+    results_of(admin.delete_topics([topic]))
+    until(lambda: topic not in admin.list_topics(timeout=10).topics, lambda: "the topic is deleted")
 
 
-@check("admin", "settings: describe, set and delete one")
+@check("admin", "configs: describe, set and delete one")
 def _():
     topic = create_topic("config", 1, {"retention.ms": "123456"})
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
 
     def read():
-        return settled(admin.describe_configs([resource]))[resource]
+        return results_of(admin.describe_configs([resource]))[resource]
 
     equal(read()["retention.ms"].value, "123456")
 
     def alter(operation, value):
         entry = ConfigEntry("retention.ms", value, incremental_operation=operation)
         changed = ConfigResource(ConfigResource.Type.TOPIC, topic, incremental_configs=[entry])
-        settled(admin.incremental_alter_configs([changed]))
+        results_of(admin.incremental_alter_configs([changed]))
 
     alter(AlterConfigOpType.SET, "654321")
     until(lambda: read()["retention.ms"].value == "654321", lambda: "the new value")
@@ -347,7 +347,7 @@ def _():
 def _():
     topic = create_topic("trim")
     produce(topic, numbered(10))
-    found = settled(admin.delete_records([TopicPartition(topic, 0, 4)]))
+    found = results_of(admin.delete_records([TopicPartition(topic, 0, 4)]))
     equal([one.low_watermark for one in found.values()], [4])
     cluster = admin.describe_cluster().result(WAIT_S_MAX)
     equal(cluster.controller.id in [node.id for node in cluster.nodes], True, "the controller is a broker")

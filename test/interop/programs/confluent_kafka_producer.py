@@ -1,4 +1,4 @@
-"""confluent-kafka-python (librdkafka) as a producer for test/faults/cluster/producer_program.ts."""
+"""A confluent-kafka-python (librdkafka) producer for test/faults/cluster/producer_program.ts."""
 
 import os
 import sys
@@ -9,7 +9,7 @@ from confluent_kafka import Producer
 addresses, topic, partitions, name = sys.argv[1:]
 settings = {"bootstrap.servers": addresses, "enable.idempotence": True, "log_level": 0}
 if "REQUEST_TIMEOUT_MS" in os.environ:
-    # Here the first is only told to the broker; the second is how long the client waits.
+    # librdkafka only passes request.timeout.ms to the broker. The client-side timeout is socket.timeout.ms.
     settings["request.timeout.ms"] = settings["socket.timeout.ms"] = os.environ["REQUEST_TIMEOUT_MS"]
 producer = Producer(settings)
 stopping = threading.Event()
@@ -22,8 +22,8 @@ def wait_for_end():
 
 def send(number):
     def report(error, message):
-        answer = f"error {error}" if error is not None else f"{message.partition()} {message.offset()} {number}"
-        print(answer, flush=True)
+        line = f"error {error}" if error is not None else f"{message.partition()} {message.offset()} {number}"
+        print(line, flush=True)
 
     producer.produce(topic, f"{name} {number}", partition=number % int(partitions), on_delivery=report)
 
@@ -37,4 +37,4 @@ while not stopping.is_set():
     stopping.wait(0.01)
 left = producer.flush(60)
 if left > 0:
-    print(f"error {left} records have no answer", flush=True)
+    print(f"error {left} records got no response", flush=True)

@@ -1,4 +1,4 @@
-"""kafka-python against a broker: kafka_python_checks.py HOST:PORT. Prints the lines of test/clients/checks.mjs."""
+"""Runs the kafka-python checks: kafka_python_checks.py HOST:PORT. See test/clients/checks.mjs for the output format."""
 
 import sys
 import threading
@@ -16,13 +16,13 @@ admin = KafkaAdminClient(**BASE)
 
 def create_topic(name, partitions=1, configs=None):
     topic = fresh(f"kafka-python-{name}")
-    wanted = {"num_partitions": partitions, "replication_factor": 1, "configs": configs or {}}
-    admin.create_topics({topic: wanted}, wait_for_metadata=True)
+    spec = {"num_partitions": partitions, "replication_factor": 1, "configs": configs or {}}
+    admin.create_topics({topic: spec}, wait_for_metadata=True)
     return topic
 
 
 def produce(topic, records, **options):
-    """Sends records as values or dicts; fails when one of them does."""
+    """Sends records, given as values or dicts. Raises if any send fails."""
     producer = KafkaProducer(**{**BASE, "linger_ms": 2, **options})
     sent = [producer.send(topic, **(one if isinstance(one, dict) else {"value": one})) for one in records]
     producer.flush(WAIT_S_MAX)
@@ -68,7 +68,7 @@ def member(group, topic):
     )
 
 
-@check("produce", "keys and values of all shapes, acks all")
+@check("produce", "edge-case keys and values with acks=all")
 def _():
     topic = create_topic("shapes")
     produce(topic, [{"key": key, "value": value} for key, value in SHAPES])
@@ -84,19 +84,19 @@ for acks in [1, 0]:
         equal(values_of(read_all(topic, 1000)), numbered(1000))
 
 
-@check("produce", "a record that is too large is refused, those beside it are not")
+@check("produce", "an oversized record is rejected and the next one is accepted")
 def _():
     topic = create_topic("too-large", configs={"max.message.bytes": "20000"})
     try:
         produce(topic, [b"a" * 30000])
-        raise AssertionError("it is taken")
+        raise AssertionError("the oversized record was accepted")
     except MessageSizeTooLargeError:
         pass
     produce(topic, [b"small"])
     equal(values_of(read_all(topic, 1)), [b"small"])
 
 
-@check("headers", "several, of one name, empty and binary")
+@check("headers", "multiple, duplicate, empty and binary headers")
 def _():
     topic = create_topic("headers")
     produce(topic, [{"value": b"v", "headers": HEADERS}])
@@ -113,14 +113,14 @@ for codec in [None, "gzip", "snappy", "lz4", "zstd"]:
         equal(values_of(read_all(topic, 2000)), values)
 
 
-@check("idempotent", "10,000 records, each once and in order")
+@check("idempotent", "10,000 records are stored exactly once and in order")
 def _():
     topic = create_topic("idempotent")
     produce(topic, numbered(10000), enable_idempotence=True)
     equal(values_of(read_all(topic, 10000)), numbered(10000))
 
 
-@check("offsets by time", "the first offset at or after a time; start, end; none after the last")
+@check("offsets by time", "by timestamp, earliest and latest; none after the last record")
 def _():
     topic = create_topic("times")
     start = int(time.time() * 1000) - 100_000
@@ -129,14 +129,14 @@ def _():
     consumer = KafkaConsumer(**BASE)
     found = []
     for after in [-1, 0, 3500, 9000, 9001]:
-        answer = consumer.offsets_for_times({partition: start + after})[partition]
-        found.append(None if answer is None else answer.offset)
+        result = consumer.offsets_for_times({partition: start + after})[partition]
+        found.append(None if result is None else result.offset)
     ends = [consumer.beginning_offsets([partition])[partition], consumer.end_offsets([partition])[partition]]
     consumer.close()
     equal(found + ends, [0, 0, 4, 9, None, 0, 10])
 
 
-@check("group", "commits are kept, the next member goes on after them; list, describe, delete the group")
+@check("group", "a new member resumes from the committed offsets; list, describe, delete the group")
 def _():
     topic, group = create_topic("group", 3), fresh("kafka-python-group")
     for start in [0, 40]:
@@ -153,7 +153,7 @@ def _():
     equal(group in str(admin.list_groups()), False, "listed after the deletion")
 
 
-@check("rebalance", "members come and go while a producer writes, no record is missed")
+@check("rebalance", "no record is missed while members join and leave during produce")
 def _():
     topic, group, count = create_topic("rebalance", 6), fresh("kafka-python-rebalance"), 1000
     seen, stops, threads, failures = set(), [], [], []
@@ -194,21 +194,21 @@ def _():
     equal(failures, [])
 
 
-@check("admin", "topics: create, refuse a second, grow, delete")
+@check("admin", "topics: create, reject a duplicate, add partitions, delete")
 def _():
     topic = create_topic("admin", 2)
     try:
         admin.create_topics({topic: {"num_partitions": 1, "replication_factor": 1}})
-        raise AssertionError("created again")
+        raise AssertionError("the duplicate topic was not rejected")
     except TopicAlreadyExistsError:
         pass
     admin.create_partitions({topic: 5})
     until(lambda: len(admin.describe_topics([topic])[0]["partitions"]) == 5, lambda: "five partitions")
     admin.delete_topics([topic])
-    until(lambda: topic not in admin.list_topics(), lambda: "the topic is gone")
+    until(lambda: topic not in admin.list_topics(), lambda: "the topic is deleted")
 
 
-@check("admin", "settings: describe, set one")
+@check("admin", "configs: describe, set one")
 def _():
     topic = create_topic("config", configs={"retention.ms": "123456"})
 

@@ -1,10 +1,11 @@
-/** kafkajs as a producer for test/faults/cluster/producer_program.ts. */
+/** A kafkajs producer for test/faults/cluster/producer_program.ts. */
 import kafkajs from "kafkajs";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 
 const [addresses, topic, partitions, name] = process.argv.slice(2);
-// For two minutes, as Java does. Its own five tries are over before a node of a busy machine is back.
+// Retry for two minutes, as the Java client does. The default five retries run out before a node on a loaded host has
+// restarted.
 const retry = { retries: 120, maxRetryTime: 1_000 };
 const kafka = new kafkajs.Kafka({ brokers: addresses.split(","), retry, logLevel: kafkajs.logLevel.NOTHING });
 const producer = kafka.producer({ idempotent: true, createPartitioner: kafkajs.Partitioners.DefaultPartitioner });

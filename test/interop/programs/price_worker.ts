@@ -1,36 +1,44 @@
-/** A function for workerd: `/produce` stores the numbers that it is sent, `/consume` takes what there is by lease. */
+/**
+ * A Worker for workerd. `/produce` stores the numbers in the request body, and `/consume` leases and acknowledges all
+ * available records.
+ */
 import { env } from "node:process";
 import { createClient } from "../../../adapters/web/client.ts";
 
 const log = createClient(env["SENTINEL_URL"]!);
-/** What a killed node has given out and never told comes back after it. */
+/** If a node is killed after granting a lease but before responding, the records are redelivered after this time. */
 const LEASE_MS = 3_000;
 
-/** A lease that was worked on. */
-export interface Worked {
+/** A lease that a consumer has processed. */
+export interface ProcessedLease {
   readonly partition: number;
   readonly numbers: readonly number[];
-  /** Both consumers run in one isolate, and count together. */
-  readonly turn: number;
+  /** The processing order. Both consumers run in one isolate and share the counter. */
+  readonly sequence: number;
   readonly isAcknowledged: boolean;
 }
 
-let turns = 0;
+let nextSequence = 0;
 
 async function produce(numbers: readonly number[]): Promise<number[]> {
   const producer = log.producer("prices");
-  const places = Promise.all(numbers.map((number) => producer.send({ key: `k${number % 101}`, value: number })));
+  const results = Promise.all(numbers.map((number) => producer.send({ key: `k${number % 101}`, value: number })));
   await producer.close();
-  return (await places).map(({ partition }) => partition);
+  return (await results).map(({ partition }) => partition);
 }
 
-async function consume(): Promise<Worked[]> {
-  const worked: Worked[] = [];
+async function consume(): Promise<ProcessedLease[]> {
+  const processed: ProcessedLease[] = [];
   for await (const lease of log.consumeLeases("pricer", "prices", { follow: false, limit: 500, leaseMs: LEASE_MS })) {
     const numbers = lease.records.map((record) => Number(record.text()));
-    worked.push({ partition: lease.partition, numbers, turn: turns++, isAcknowledged: await lease.ack() });
+    processed.push({
+      partition: lease.partition,
+      numbers,
+      sequence: nextSequence++,
+      isAcknowledged: await lease.ack(),
+    });
   }
-  return worked;
+  return processed;
 }
 
 export default {

@@ -1,4 +1,7 @@
-/** Sends the lines of its input as a user: `send.mjs CLIENT HOST:PORT TOPIC USER PASSWORD`. Fails as the client does. */
+/**
+ * Produces each line of stdin as the given user: `send.mjs CLIENT HOST:PORT TOPIC USER PASSWORD`. Fails with the
+ * client's own error.
+ */
 import "../../clients/with_resolvers.mjs";
 import { readFileSync } from "node:fs";
 import process from "node:process";

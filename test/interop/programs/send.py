@@ -1,4 +1,4 @@
-"""Sends the lines of its input as a user: send.py CLIENT HOST:PORT TOPIC USER PASSWORD. Fails as the client does."""
+"""Produces each line of stdin: send.py CLIENT HOST:PORT TOPIC USER PASSWORD. Fails on a client error."""
 
 import asyncio
 import os
@@ -44,7 +44,7 @@ async def aiokafka():
 def confluent_kafka():
     from confluent_kafka import Producer
 
-    faults = []
+    errors = []
     producer = Producer({
         "bootstrap.servers": address,
         "security.protocol": PROTOCOL,
@@ -54,10 +54,10 @@ def confluent_kafka():
         "batch.size": BATCH_BYTES,
     })
     for value in values:
-        producer.produce(topic, value, on_delivery=lambda error, _: error and faults.append(error))
+        producer.produce(topic, value, on_delivery=lambda error, _: error and errors.append(error))
     left = producer.flush(60)
-    if faults or left > 0:
-        sys.exit(f"{left} left, {faults[:1]}")
+    if errors or left > 0:
+        sys.exit(f"{left} not delivered, {errors[:1]}")
 
 
 if client == "aiokafka":

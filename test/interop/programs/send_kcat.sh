@@ -1,4 +1,4 @@
-# Sends the lines of its input as a user: send_kcat.sh KCAT HOST:PORT TOPIC USER PASSWORD. Fails as the client does.
+# Produces each line of stdin: send_kcat.sh KCAT HOST:PORT TOPIC USER PASSWORD. Fails on a client error.
 mechanism=${SEND_MECHANISM-PLAIN}
 transport=${SEND_CA:+ssl}
 exec "$1" -P -b "$2" -t "$3" -X batch.size=50000 -X "security.protocol=${mechanism:+sasl_}${transport:-plaintext}" \

@@ -1,4 +1,7 @@
-/** kafkajs over TLS: `tls_kafkajs.mjs HOST:PORT TOPIC CA [CERTIFICATE KEY]` sends the lines of its input and prints them as read. */
+/**
+ * kafkajs over TLS: `tls_kafkajs.mjs HOST:PORT TOPIC CA [CERTIFICATE KEY]`. Produces each line of stdin, then consumes
+ * and prints the records.
+ */
 import "../../clients/with_resolvers.mjs";
 import { readFileSync } from "node:fs";
 import process from "node:process";

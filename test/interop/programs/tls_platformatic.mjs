@@ -1,4 +1,4 @@
-/** @platformatic/kafka over TLS: takes and prints the same as `tls_kafkajs.mjs`. */
+/** @platformatic/kafka over TLS, with the same arguments, input and output as `tls_kafkajs.mjs`. */
 import "../../clients/with_resolvers.mjs";
 import { readFileSync } from "node:fs";
 import process from "node:process";

@@ -1,4 +1,7 @@
-/** Produce of batches whose records are not what their header says, or not what their topic takes; then what is stored. */
+/**
+ * Produces batches whose records contradict the batch header or violate the topic's config, then checks what was
+ * stored.
+ */
 import { nodeCompression } from "../../../../adapters/node/compression.ts";
 import { crc32c } from "../../../../src/bytes/crc32c.ts";
 import type { Codec } from "../../../../src/platform/compression.ts";
@@ -13,10 +16,10 @@ const FETCH = 1;
 const LIST_OFFSETS = 2;
 const CREATE_TOPICS = 19;
 const DESCRIBE_LOG_DIRS = 35;
-/** From here on Produce names topics by their id. */
+/** The first Produce version that identifies topics by id. */
 const PRODUCE_BY_ID = 13;
 const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
-/** Of records that a topic with `BEFORE_MS` takes, while the comparison runs. */
+/** A record timestamp that a topic with the `BEFORE_MS` limit accepts for the duration of the comparison. */
 const NOW_MS = Date.now();
 const BEFORE_MS = 3_600_000;
 const HEADER_BYTES = 61;
@@ -33,7 +36,7 @@ async function compressed(batch: RecordBatch, codec: Codec | "none"): Promise<Re
   return codec === "none" ? batch : await compressBatch(batch, codec, nodeCompression);
 }
 
-/** Records with these keys and times, as hex. */
+/** Returns a hex-encoded batch of records with the given keys and timestamps. */
 async function batchOf(
   records: readonly (readonly [key: string | null, timestamp: number])[],
   codec: Codec | "none" = "none",
@@ -51,7 +54,7 @@ function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("hex");
 }
 
-/** The batch after a change, with the length and the checksum that it must have then. */
+/** Applies `change` to a batch, then recomputes its length and checksum. */
 function changed(batch: string, change: (bytes: Buffer) => Buffer | void): string {
   const before = Buffer.from(batch, "hex");
   const bytes = change(before) ?? before;
@@ -76,25 +79,25 @@ const produce = (topic: string, records: string): Step["request"] => ({ version,
   }],
 });
 
-/** zstd comes with version 7. */
+/** zstd requires Produce version 7. */
 const versionsOf = (codec: Codec | "none") => (version: number): boolean => version >= (codec === "zstd" ? 7 : 3);
 
 async function stepsOf(codec: Codec | "none"): Promise<Step[]> {
   const good = await batchOf(Array.from({ length: 20 }, () => ["key", NOW_MS] as const), codec);
   const keyless = await batchOf([["a", NOW_MS], [null, NOW_MS], ["b", NOW_MS], [null, NOW_MS]], codec);
   const old = NOW_MS - 2 * BEFORE_MS;
-  const untimely = await batchOf([["a", old], ["b", NOW_MS], ["c", old], ["d", NOW_MS + 24 * BEFORE_MS]], codec);
+  const outOfRange = await batchOf([["a", old], ["b", NOW_MS], ["c", old], ["d", NOW_MS + 24 * BEFORE_MS]], codec);
   const both = await batchOf([[null, NOW_MS], ["b", NOW_MS + 24 * BEFORE_MS], ["c", NOW_MS]], codec);
   const bad: readonly (readonly [string, string, string])[] = [
-    ["cut off", "batches", changed(good, (bytes) => bytes.subarray(0, -12))],
-    ["of garbage", "batches", changed(good, (bytes) => void bytes.fill(0x41, HEADER_BYTES))],
-    ["that say to be more", "batches", withRecordCount(good, 40)],
-    ["that say to be fewer", "batches", withRecordCount(good, 10)],
+    ["that are truncated", "batches", changed(good, (bytes) => bytes.subarray(0, -12))],
+    ["filled with garbage", "batches", changed(good, (bytes) => void bytes.fill(0x41, HEADER_BYTES))],
+    ["with an overstated count", "batches", withRecordCount(good, 40)],
+    ["with an understated count", "batches", withRecordCount(good, 10)],
     ["without keys", "batches-compacted", keyless],
-    ["without keys or with bad times", "batches-compacted", both],
-    ["with bad times", "batches-timed", untimely],
+    ["without keys or with invalid timestamps", "batches-compacted", both],
+    ["with invalid timestamps", "batches-timed", outOfRange],
   ];
-  const misdated = changed(await batchOf([["old", 1_000], ["new", NOW_MS]], codec), (bytes) => {
+  const wrongMaxTimestamp = changed(await batchOf([["old", 1_000], ["new", NOW_MS]], codec), (bytes) => {
     bytes.writeBigInt64BE(codec === "gzip" ? 1_000n : -1n, 35);
   });
   return [
@@ -105,10 +108,10 @@ async function stepsOf(codec: Codec | "none"): Promise<Step[]> {
       request: produce(topic, records),
     })),
     {
-      name: `produce ${codec} records whose header has another newest time`,
+      name: `produce ${codec} records with a wrong max timestamp in the header`,
       api: PRODUCE,
       versions: (version) => version === 9,
-      request: produce("batches", misdated),
+      request: produce("batches", wrongMaxTimestamp),
     },
   ];
 }
@@ -117,7 +120,7 @@ export const batchesScript: Script = {
   name: "batches",
   steps: [
     {
-      name: "batches: topics to work on",
+      name: "batches: create topics",
       api: CREATE_TOPICS,
       versions: (version) => version === 7,
       request: {
@@ -129,21 +132,22 @@ export const batchesScript: Script = {
         })),
         timeoutMs: 10_000,
       },
-      keep: (answer) =>
+      keep: (response) =>
         Object.fromEntries(
-          (answer["Topics"] as readonly Message[]).map(({ Name, TopicId }) => [Name as string, TopicId as string]),
+          (response["Topics"] as readonly Message[]).map(({ Name, TopicId }) => [Name as string, TopicId as string]),
         ),
     },
     {
-      name: "batches: partitions are there",
+      name: "batches: wait for partitions",
       api: DESCRIBE_LOG_DIRS,
       versions: (version) => version === 1,
       request: { Topics: Object.keys(TOPICS).map((name) => ({ Topic: name, Partitions: [0] })) },
-      isSettled: (answer) => JSON.stringify(answer).split('"PartitionIndex"').length - 1 === Object.keys(TOPICS).length,
+      isSettled: (response) =>
+        JSON.stringify(response).split('"PartitionIndex"').length - 1 === Object.keys(TOPICS).length,
     },
     ...(await Promise.all(CODECS.map(stepsOf))).flat(),
     {
-      name: "fetch records whose header had another newest time",
+      name: "fetch records produced with a wrong max timestamp",
       api: FETCH,
       isRead: true,
       versions: (version) => version === 12,
@@ -157,7 +161,7 @@ export const batchesScript: Script = {
       },
     },
     {
-      name: "list offsets of records whose header had another newest time",
+      name: "list offsets of records produced with a wrong max timestamp",
       api: LIST_OFFSETS,
       isRead: true,
       versions: (version) => version >= 1,

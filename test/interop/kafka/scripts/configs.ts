@@ -1,4 +1,7 @@
-/** DescribeConfigs, AlterConfigs, IncrementalAlterConfigs, ListConfigResources: good and bad, at every version. */
+/**
+ * Valid and invalid DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources requests, at every
+ * version.
+ */
 import type { Message } from "../message_definitions.ts";
 import type { Script, Step } from "../step.ts";
 
@@ -36,7 +39,7 @@ const incremental = (
   })),
   ValidateOnly: validateOnly,
 });
-const whole = (
+const alterConfigs = (
   resources: readonly (readonly [number, string, Readonly<Record<string, string | null>>])[],
   validateOnly = false,
 ): Message => ({
@@ -48,7 +51,7 @@ const whole = (
   ValidateOnly: validateOnly,
 });
 
-const BAD_INCREMENTS: readonly (readonly [number, string, readonly Config[]])[] = [
+const INVALID_ALTERATIONS: readonly (readonly [number, string, readonly Config[]])[] = [
   [TOPIC, "none", [["retention.ms", 0, "5"]]],
   [TOPIC, "none", []],
   [TOPIC, "", [["retention.ms", 0, "5"]]],
@@ -82,7 +85,7 @@ const BAD_INCREMENTS: readonly (readonly [number, string, readonly Config[]])[] 
   [3, "settings", []],
   [99, "settings", []],
 ];
-const GOOD_INCREMENTS: readonly (readonly [number, string, readonly Config[]])[] = [
+const VALID_ALTERATIONS: readonly (readonly [number, string, readonly Config[]])[] = [
   [TOPIC, "settings", []],
   [TOPIC, "settings", [["retention.ms", 1, "ignored"], ["no.such", 1, null]]],
   [TOPIC, "settings", [["cleanup.policy", 2, "delete"]]],
@@ -102,7 +105,7 @@ export const configsScript: Script = {
   name: "configs",
   steps: [
     {
-      name: "configs: topics to alter",
+      name: "configs: create topics",
       api: CREATE_TOPICS,
       versions: (version) => version === 2,
       request: {
@@ -115,46 +118,46 @@ export const configsScript: Script = {
       },
     },
     {
-      name: "describe a topic without settings",
+      name: "describe a topic without config overrides",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([[TOPIC, "settings"]], EVERYTHING),
     },
     {
-      name: "describe a topic with copied settings",
+      name: "describe a topic with copied configs",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([[TOPIC, "copied-7"]], EVERYTHING),
     },
-    ...GOOD_INCREMENTS.map((resource, at): Step => ({
-      name: `alter by increments, good ${at}`,
+    ...VALID_ALTERATIONS.map((resource, at): Step => ({
+      name: `incremental alter, valid ${at}`,
       api: INCREMENTAL_ALTER_CONFIGS,
       request: incremental([resource], true),
     })),
-    ...BAD_INCREMENTS.map(([type, name, configs]): Step => ({
-      name: `alter by increments: ${type}/${name} ${configs.map((config) => config.join(" ")).join(", ")}`,
+    ...INVALID_ALTERATIONS.map(([type, name, configs]): Step => ({
+      name: `incremental alter: ${type}/${name} ${configs.map((config) => config.join(" ")).join(", ")}`,
       api: INCREMENTAL_ALTER_CONFIGS,
       isRead: true,
       request: incremental([[type, name, configs]], true),
     })),
     {
-      name: "alter by increments",
+      name: "incremental alter",
       api: INCREMENTAL_ALTER_CONFIGS,
       request: ({ version }) =>
         incremental([[TOPIC, topicOf(version), [["retention.ms", 0, "7"], ["retention.bytes", 0, "9"]]]]),
     },
     {
-      name: "alter by increments, and unset",
+      name: "incremental alter: delete a config",
       api: INCREMENTAL_ALTER_CONFIGS,
       request: ({ version }) => incremental([[TOPIC, topicOf(version), [["retention.bytes", 1, null]]]]),
     },
     {
-      name: "alter by increments: no resources",
+      name: "incremental alter: no resources",
       api: INCREMENTAL_ALTER_CONFIGS,
       request: incremental([]),
     },
     {
-      name: "alter by increments: a resource twice",
+      name: "incremental alter: duplicate resource",
       api: INCREMENTAL_ALTER_CONFIGS,
       request: incremental([[TOPIC, "settings", [["segment.ms", 0, "1"]]], [TOPIC, "settings", []], [
         BROKER,
@@ -163,7 +166,7 @@ export const configsScript: Script = {
       ]]),
     },
     {
-      name: "describe topics with settings",
+      name: "describe topics with config overrides",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([
@@ -173,15 +176,15 @@ export const configsScript: Script = {
       ]),
     },
     {
-      name: "alter whole",
+      name: "alter configs",
       api: ALTER_CONFIGS,
-      request: ({ version }) => whole([[TOPIC, topicOf(version), { "segment.ms": "8" }]]),
+      request: ({ version }) => alterConfigs([[TOPIC, topicOf(version), { "segment.ms": "8" }]]),
     },
     {
-      name: "alter whole: bad",
+      name: "alter configs: invalid",
       api: ALTER_CONFIGS,
       isRead: true,
-      request: whole([
+      request: alterConfigs([
         [TOPIC, "none", {}],
         [TOPIC, "a b", {}],
         [TOPIC, "", {}],
@@ -195,10 +198,10 @@ export const configsScript: Script = {
         [5, "x", {}],
       ], true),
     },
-    { name: "alter whole: no resources", api: ALTER_CONFIGS, request: whole([]) },
-    { name: "alter whole: of the broker, nothing", api: ALTER_CONFIGS, request: whole([[BROKER, "1", {}]], true) },
+    { name: "alter configs: no resources", api: ALTER_CONFIGS, request: alterConfigs([]) },
+    { name: "alter configs: broker, no configs", api: ALTER_CONFIGS, request: alterConfigs([[BROKER, "1", {}]], true) },
     {
-      name: "describe topics that were altered whole",
+      name: "describe topics after AlterConfigs",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe(
@@ -207,7 +210,7 @@ export const configsScript: Script = {
       ),
     },
     {
-      name: "describe what is not there",
+      name: "describe unknown resources",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([
@@ -231,7 +234,7 @@ export const configsScript: Script = {
       isRead: true,
       request: describe([[type, "x"], [TOPIC, "settings"]]),
     })),
-    { name: "describe nothing", api: DESCRIBE_CONFIGS, isRead: true, request: describe([]) },
+    { name: "describe no resources", api: DESCRIBE_CONFIGS, isRead: true, request: describe([]) },
     {
       name: "describe the broker",
       api: DESCRIBE_CONFIGS,
@@ -239,7 +242,7 @@ export const configsScript: Script = {
       request: describe([[BROKER, "1"]], EVERYTHING),
     },
     {
-      name: "describe some of the broker",
+      name: "describe selected broker configs",
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([[BROKER, "01", ["node.id", "no.such"]], [BROKER, "", ["node.id"]]]),

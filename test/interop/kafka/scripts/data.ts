@@ -1,4 +1,7 @@
-/** ApiVersions, Metadata, Produce, Fetch, ListOffsets, OffsetForLeaderEpoch and their kin: good and bad, at every version. */
+/**
+ * Valid and invalid ApiVersions, Metadata, Produce, Fetch, ListOffsets, OffsetForLeaderEpoch and related requests, at
+ * every version.
+ */
 import { buildRecordBatch } from "../../../../src/records/build_batch.ts";
 import type { Message } from "../message_definitions.ts";
 import { NO_ID, type Script, type Step } from "../step.ts";
@@ -14,13 +17,13 @@ const DESCRIBE_LOG_DIRS = 35;
 const DESCRIBE_CLUSTER = 60;
 const DESCRIBE_TOPIC_PARTITIONS = 75;
 const OTHER_ID = "AAAAAAAAAAAAAAAAAAAABQ";
-/** From here on Produce and Fetch name topics by their id. */
+/** The first Produce and Fetch versions that identify topics by id. */
 const PRODUCE_BY_ID = 13;
 const FETCH_BY_ID = 13;
 
 const START_MS = 1_750_000_000_000;
 
-/** A record batch in hex, of records with these values; the same for both brokers. */
+/** Returns a hex-encoded batch with the given values. It is deterministic, so both brokers receive the same bytes. */
 function batch(...values: readonly string[]): string {
   const records = values.map((value, at) => ({
     key: Buffer.from(`key ${at}`),
@@ -31,21 +34,21 @@ function batch(...values: readonly string[]): string {
   return Buffer.from(buildRecordBatch(records, { nowMs: START_MS }).bytes).toString("hex");
 }
 
-/** The batch with a byte of it changed. */
-function damaged(at: number): string {
-  const bytes = Buffer.from(batch("damaged"), "hex");
+/** Returns a batch with the byte at position `at` inverted. */
+function corrupted(at: number): string {
+  const bytes = Buffer.from(batch("corrupt"), "hex");
   bytes[at]! ^= 0xff;
   return bytes.toString("hex");
 }
 
-/** The batch as one of another format's; nothing else of it is. */
+/** Returns a batch with a different magic byte. The rest of the batch stays in format v2. */
 function withMagic(magic: number): string {
   const bytes = Buffer.from(batch("another magic"), "hex");
   bytes[16] = magic;
   return bytes.toString("hex");
 }
 
-/** The batch, whose length says otherwise. */
+/** Returns a batch with a wrong length field. */
 function withLength(length: number): string {
   const bytes = Buffer.from(batch("another length"), "hex");
   bytes.writeInt32BE(length, 8);
@@ -100,34 +103,34 @@ const listOffsets = (
   })),
 });
 
-/** Acks 2, records that are none, and partitions that are not there: what each is answered. */
+/** Invalid contents for the records field of a Produce request. */
 const BAD_RECORDS: readonly (readonly [string, string | null])[] = [
   ["null", null],
   ["empty", ""],
   ["short", batch("short").slice(0, 100)],
-  ["with a wrong checksum", damaged(70)],
-  ["with a wrong length", damaged(11)],
-  ["with magic 253", damaged(16)],
-  ["with magic 253, short", damaged(16).slice(0, 100)],
+  ["with a wrong checksum", corrupted(70)],
+  ["with a wrong length", corrupted(11)],
+  ["with magic 253", corrupted(16)],
+  ["with magic 253, short", corrupted(16).slice(0, 100)],
   ["with magic 1", withMagic(1)],
   ["with magic 0, short", withMagic(0).slice(0, 100)],
   ["with a length of 13", withLength(13)],
   ["with a negative length", withLength(-1)],
-  ["with a length of a gibibyte", withLength(2 ** 30)],
+  ["with a length of 1 GiB", withLength(2 ** 30)],
   ["of 20 bytes", batch("short").slice(0, 40)],
   ["of 10 bytes", batch("short").slice(0, 20)],
   ["two batches", batch("one") + batch("two")],
 ];
 
-/** Long enough that a busy machine's immediate answer comes before it. */
+/** Long enough that an immediate response arrives sooner, even on a loaded host. */
 const WAIT_MS = 2_000;
 const WAITS: readonly (readonly [string, ...FetchPart[]])[] = [
   ["an empty partition", ["data-empty", "", [1, 0]]],
-  ["a topic that is not there", ["none", "", [0, 0]]],
-  ["a topic that is not there, beside an empty partition", ["none", "", [0, 0]], ["data-empty", "", [1, 0]]],
-  ["a partition that is not there", ["data-empty", "", [9, 0]]],
-  ["a partition that is not there, beside an empty one", ["data-empty", "", [9, 0], [1, 0]]],
-  ["an offset that is not there, beside an empty partition", ["data", "", [0, 1_000]], ["data-empty", "", [1, 0]]],
+  ["an unknown topic", ["none", "", [0, 0]]],
+  ["an unknown topic and an empty partition", ["none", "", [0, 0]], ["data-empty", "", [1, 0]]],
+  ["an unknown partition", ["data-empty", "", [9, 0]]],
+  ["an unknown partition and an empty partition", ["data-empty", "", [9, 0], [1, 0]]],
+  ["an out-of-range offset and an empty partition", ["data", "", [0, 1_000]], ["data-empty", "", [1, 0]]],
 ];
 
 export const dataScript: Script = {
@@ -140,17 +143,17 @@ export const dataScript: Script = {
       request: { ClientSoftwareName: "differential", ClientSoftwareVersion: "1.0" },
     },
     {
-      name: "api versions of a bad name",
+      name: "api versions with an invalid client software name",
       api: API_VERSIONS,
       versions: (version) => version >= 3,
       request: { ClientSoftwareName: "-", ClientSoftwareVersion: "" },
     },
     {
-      name: "data: topics to work on",
+      name: "data: create topics",
       api: CREATE_TOPICS,
       versions: (version) => version === 7,
       request: {
-        // Their records are old.
+        // Disable retention, because the records have old timestamps.
         Topics: topics.map((name) => ({
           Name: name,
           NumPartitions: 2,
@@ -159,17 +162,17 @@ export const dataScript: Script = {
         })),
         timeoutMs: 10_000,
       },
-      keep: (answer) =>
+      keep: (response) =>
         Object.fromEntries(
-          (answer["Topics"] as readonly Message[]).map(({ Name, TopicId }) => [Name as string, TopicId as string]),
+          (response["Topics"] as readonly Message[]).map(({ Name, TopicId }) => [Name as string, TopicId as string]),
         ),
     },
     {
-      name: "data: partitions are there",
+      name: "data: wait for partitions",
       api: DESCRIBE_LOG_DIRS,
       versions: (version) => version === 1,
       request: { Topics: topics.map((name) => ({ Topic: name, Partitions: [0, 1] })) },
-      isSettled: (answer) => JSON.stringify(answer).split('"PartitionIndex"').length - 1 === 2 * topics.length,
+      isSettled: (response) => JSON.stringify(response).split('"PartitionIndex"').length - 1 === 2 * topics.length,
     },
     {
       name: "metadata by name",
@@ -179,14 +182,14 @@ export const dataScript: Script = {
       request: { Topics: [{ Name: "data" }, { Name: "none" }], AllowAutoTopicCreation: false },
     },
     {
-      name: "metadata of bad names",
+      name: "metadata of invalid names",
       api: METADATA,
       isRead: true,
       versions: (version) => version >= 4,
       request: { Topics: [{ Name: "a b" }, { Name: "" }, { Name: "x".repeat(250) }], AllowAutoTopicCreation: false },
     },
     {
-      name: "metadata with what is allowed",
+      name: "metadata with authorized operations",
       api: METADATA,
       isRead: true,
       versions: (version) => version >= 8,
@@ -221,7 +224,7 @@ export const dataScript: Script = {
       request: { IncludeClusterAuthorizedOperations: false },
     },
     {
-      name: "describe the cluster with what is allowed",
+      name: "describe the cluster with authorized operations",
       api: DESCRIBE_CLUSTER,
       isRead: true,
       request: { IncludeClusterAuthorizedOperations: true },
@@ -245,7 +248,7 @@ export const dataScript: Script = {
       request: { Topics: [{ Name: "data" }, { Name: "data-empty" }], ResponsePartitionLimit: 3 },
     },
     {
-      name: "describe partitions from a cursor on",
+      name: "describe partitions from a cursor",
       api: DESCRIBE_TOPIC_PARTITIONS,
       isRead: true,
       request: {
@@ -260,31 +263,31 @@ export const dataScript: Script = {
       request: ({ version, recall }) => produce(version, [["data", recall("data"), 0, batch("one", "two")]]),
     },
     {
-      name: "produce for acks 1",
+      name: "produce with acks 1",
       api: PRODUCE,
       versions: (version) => version >= 3,
       request: ({ version, recall }) => produce(version, [["data", recall("data"), 1, batch("three")]], 1),
     },
     {
-      name: "produce to a partition that is not there",
+      name: "produce to an unknown partition",
       api: PRODUCE,
       versions: (version) => version >= 3,
       request: ({ version, recall }) => produce(version, [["data", recall("data"), 7, batch("x")]]),
     },
     {
-      name: "produce to a topic that is not there",
+      name: "produce to an unknown topic",
       api: PRODUCE,
       versions: (version) => version >= 3,
       request: ({ version }) => produce(version, [["a b", OTHER_ID, 0, batch("x")]]),
     },
     {
-      name: "produce for acks 2",
+      name: "produce with acks 2",
       api: PRODUCE,
       versions: (version) => version >= 3,
       request: ({ version, recall }) => produce(version, [["data", recall("data"), 0, batch("x")]], 2),
     },
     {
-      name: "produce nothing",
+      name: "produce to no topics",
       api: PRODUCE,
       versions: (version) => version >= 3,
       request: ({ version }) => produce(version, []),
@@ -292,7 +295,7 @@ export const dataScript: Script = {
     ...BAD_RECORDS.map(([what, records]): Step => ({
       name: `produce records: ${what}`,
       api: PRODUCE,
-      // Kafka never answers one without records, which takes a while to find out.
+      // Kafka never responds to null records, so test only one version to avoid repeated timeouts.
       versions: (version) => version >= 3 && (records !== null || version === 9),
       request: ({ version, recall }) => produce(version, [["data-empty", recall("data-empty"), 0, records]]),
     })),
@@ -316,26 +319,26 @@ export const dataScript: Script = {
       request: ({ version, recall }) => fetch(version, [["data", recall("data"), [0, offset]]]),
     })),
     {
-      name: "fetch a partition that is not there",
+      name: "fetch an unknown partition",
       api: FETCH,
       isRead: true,
       request: ({ version, recall }) => fetch(version, [["data", recall("data"), [7, 0]]]),
     },
     {
-      name: "fetch a topic that is not there",
+      name: "fetch an unknown topic",
       api: FETCH,
       isRead: true,
       request: ({ version }) => fetch(version, [["none", OTHER_ID, [0, 0]]]),
     },
     ...WAITS.map(([name, ...parts]): Step => ({
-      name: `whether a fetch waits: ${name}`,
+      name: `fetch wait: ${name}`,
       api: FETCH,
       versions: (version) => version === 12,
       waitMs: WAIT_MS,
       request: ({ version }) => fetch(version, parts, { MaxWaitMs: WAIT_MS, MinBytes: 1 }),
     })),
     {
-      name: "fetch no bytes",
+      name: "fetch with MaxBytes 0",
       api: FETCH,
       isRead: true,
       request: ({ version, recall }) => ({
@@ -344,7 +347,7 @@ export const dataScript: Script = {
       }),
     },
     {
-      name: "fetch with an epoch of the future",
+      name: "fetch with a future leader epoch",
       api: FETCH,
       isRead: true,
       versions: (version) => version >= 9,
@@ -370,27 +373,27 @@ export const dataScript: Script = {
       request: ({ version }) => listOffsets([["data", 0, -3], ["data-empty", 0, -3]], version),
     },
     {
-      name: "list offsets of tiers",
+      name: "list local and tiered offsets",
       api: LIST_OFFSETS,
       isRead: true,
       versions: (version) => version >= 9,
       request: ({ version }) => listOffsets([["data", 0, -4], ["data-empty", 0, -5]], version),
     },
     {
-      name: "list offsets of what is not there",
+      name: "list offsets of unknown topics and partitions",
       api: LIST_OFFSETS,
       isRead: true,
       request: ({ version }) => listOffsets([["data", 7, -1], ["none", 0, -1], ["a b", 0, -1]], version),
     },
     {
-      name: "list offsets with an epoch of the future",
+      name: "list offsets with a future leader epoch",
       api: LIST_OFFSETS,
       isRead: true,
       versions: (version) => version >= 4,
       request: ({ version }) => listOffsets([["data", 0, -1, 9], ["data", 1, -1, 0]], version),
     },
     {
-      name: "offsets of epochs",
+      name: "offsets for leader epochs",
       api: OFFSET_FOR_LEADER_EPOCH,
       isRead: true,
       request: {
@@ -408,7 +411,7 @@ export const dataScript: Script = {
       },
     },
     {
-      name: "metadata of nothing known by id",
+      name: "metadata by the all-zero topic id",
       api: METADATA,
       isRead: true,
       versions: (version) => version >= 12,

@@ -1,4 +1,7 @@
-/** Consumer groups and their offsets, one group a version: joining, what members may and may not, leaving. */
+/**
+ * Consumer group and offset requests, with one group per version: joining, valid and invalid member requests, and
+ * leaving.
+ */
 import type { Message } from "../message_definitions.ts";
 import type { Script, Step, StepContext } from "../step.ts";
 
@@ -17,7 +20,7 @@ const DELETE_GROUPS = 42;
 const OFFSET_DELETE = 47;
 const OTHER_ID = "AAAAAAAAAAAAAAAAAAAABQ";
 
-/** Of the consumer protocol, version 0: no topics, no user data. */
+/** A version 0 consumer protocol subscription with no topics and no user data. */
 const SUBSCRIPTION = "00000000000000000000";
 const ASSIGNMENT = "000000000000ffffffff";
 
@@ -31,7 +34,7 @@ const join = (group: string, memberId: string, more: Message = {}): Message => (
   ...more,
 });
 const groupOf = (version: number): string => `group-${version}`;
-/** The one member of the group that JoinGroup's last version made. */
+/** The group created by the latest JoinGroup version. It has one member. */
 const LAST = "group-9";
 const member = ({ recall }: StepContext): string => recall(`member of ${LAST}`);
 
@@ -43,7 +46,7 @@ const sync = (group: string, memberId: string, generation = 1): Message => ({
   ProtocolName: "range",
   Assignments: [{ MemberId: memberId, Assignment: ASSIGNMENT }],
 });
-const beat = (group: string, memberId: string, generation = 1): Message => ({
+const heartbeat = (group: string, memberId: string, generation = 1): Message => ({
   GroupId: group,
   GenerationId: generation,
   MemberId: memberId,
@@ -82,21 +85,21 @@ export const groupsScript: Script = {
   name: "groups",
   steps: [
     {
-      name: "groups: a topic to commit for",
+      name: "groups: create a topic",
       api: CREATE_TOPICS,
       versions: (version) => version === 7,
       request: {
         Topics: [{ Name: "grouped", NumPartitions: 2, ReplicationFactor: 1 }],
         timeoutMs: 10_000,
       },
-      keep: (answer) => ({ grouped: (answer["Topics"] as readonly Message[])[0]!["TopicId"] as string }),
+      keep: (response) => ({ grouped: (response["Topics"] as readonly Message[])[0]!["TopicId"] as string }),
     },
     {
       name: "find a coordinator",
       api: FIND_COORDINATOR,
       versions: (version) => version < 4,
       request: { Key: LAST, KeyType: 0 },
-      isSettled: (answer) => answer["ErrorCode"] === 0,
+      isSettled: (response) => response["ErrorCode"] === 0,
     },
     {
       name: "find coordinators",
@@ -105,7 +108,7 @@ export const groupsScript: Script = {
       request: { KeyType: 0, CoordinatorKeys: [LAST, "other"] },
     },
     {
-      name: "find a coordinator of no type",
+      name: "find a coordinator with an unknown key type",
       api: FIND_COORDINATOR,
       versions: (version) => version >= 1,
       request: {
@@ -115,49 +118,53 @@ export const groupsScript: Script = {
       },
     },
     {
-      name: "join without an id",
+      name: "join without a member id",
       api: JOIN_GROUP,
       request: ({ version }) => join(groupOf(version), ""),
-      isSettled: (answer) => answer["ErrorCode"] !== 14 && answer["ErrorCode"] !== 16,
-      keep: (answer, version) => ({ [`member of ${groupOf(version)}`]: answer["MemberId"] as string }),
+      isSettled: (response) => response["ErrorCode"] !== 14 && response["ErrorCode"] !== 16,
+      keep: (response, version) => ({ [`member of ${groupOf(version)}`]: response["MemberId"] as string }),
     },
     {
-      name: "join with the id",
+      name: "join with the assigned member id",
       api: JOIN_GROUP,
       versions: (version) => version >= 4,
       request: ({ version, recall }) => join(groupOf(version), recall(`member of ${groupOf(version)}`)),
     },
     ...([
-      ["without a name", join("", "")],
-      ["with an unknown id", join(LAST, "unknown")],
-      ["with a short session", join("short", "", { SessionTimeoutMs: 5_999 })],
-      ["with a long session", join("long", "", { SessionTimeoutMs: 1_800_001 })],
+      ["with an empty group id", join("", "")],
+      ["with an unknown member id", join(LAST, "unknown")],
+      ["with too short a session timeout", join("short", "", { SessionTimeoutMs: 5_999 })],
+      ["with too long a session timeout", join("long", "", { SessionTimeoutMs: 1_800_001 })],
       ["without protocols", join("none", "", { Protocols: [] })],
       ["without a protocol type", join("none", "", { ProtocolType: "" })],
-      ["as another protocol type", join(LAST, "", { ProtocolType: "connect" })],
-      ["with other protocols", join(LAST, "", { Protocols: [{ Name: "other", Metadata: SUBSCRIPTION }] })],
+      ["with a different protocol type", join(LAST, "", { ProtocolType: "connect" })],
+      ["with different protocols", join(LAST, "", { Protocols: [{ Name: "other", Metadata: SUBSCRIPTION }] })],
     ] as const).map(([what, request]): Step => ({ name: `join ${what}`, api: JOIN_GROUP, request })),
     { name: "sync", api: SYNC_GROUP, request: (context) => sync(LAST, member(context)) },
-    { name: "sync as nobody", api: SYNC_GROUP, request: sync(LAST, "unknown") },
-    { name: "sync another generation", api: SYNC_GROUP, request: (context) => sync(LAST, member(context), 7) },
-    { name: "sync in no group", api: SYNC_GROUP, request: sync("none", "unknown") },
-    { name: "heartbeat", api: HEARTBEAT, request: (context) => beat(LAST, member(context)) },
-    { name: "heartbeat as nobody", api: HEARTBEAT, request: beat(LAST, "unknown") },
-    { name: "heartbeat of another generation", api: HEARTBEAT, request: (context) => beat(LAST, member(context), 7) },
-    { name: "heartbeat in no group", api: HEARTBEAT, request: beat("none", "unknown") },
-    { name: "heartbeat without a group", api: HEARTBEAT, request: beat("", "unknown") },
+    { name: "sync as an unknown member", api: SYNC_GROUP, request: sync(LAST, "unknown") },
+    { name: "sync with a wrong generation", api: SYNC_GROUP, request: (context) => sync(LAST, member(context), 7) },
+    { name: "sync in an unknown group", api: SYNC_GROUP, request: sync("none", "unknown") },
+    { name: "heartbeat", api: HEARTBEAT, request: (context) => heartbeat(LAST, member(context)) },
+    { name: "heartbeat as an unknown member", api: HEARTBEAT, request: heartbeat(LAST, "unknown") },
+    {
+      name: "heartbeat with a wrong generation",
+      api: HEARTBEAT,
+      request: (context) => heartbeat(LAST, member(context), 7),
+    },
+    { name: "heartbeat in an unknown group", api: HEARTBEAT, request: heartbeat("none", "unknown") },
+    { name: "heartbeat with an empty group id", api: HEARTBEAT, request: heartbeat("", "unknown") },
     {
       name: "commit as a member",
       api: OFFSET_COMMIT,
       request: (context) => commit(context, LAST, member(context), 1, [[0, 0, "text"], [1, 5, null]]),
     },
     {
-      name: "commit as nobody",
+      name: "commit as an unknown member",
       api: OFFSET_COMMIT,
       request: (context) => commit(context, LAST, "unknown", 1, [[0, 0, ""]]),
     },
     {
-      name: "commit for another generation",
+      name: "commit with a wrong generation",
       api: OFFSET_COMMIT,
       request: (context) => commit(context, LAST, member(context), 7, [[0, 0, ""]]),
     },
@@ -172,17 +179,17 @@ export const groupsScript: Script = {
       request: (context) => commit(context, "simple", "", -1, [[0, 3, ""]]),
     },
     {
-      name: "commit more metadata than there may be",
+      name: "commit oversized metadata",
       api: OFFSET_COMMIT,
       request: (context) => commit(context, "simple", "", -1, [[0, 3, "x".repeat(4_096)], [1, 3, "x".repeat(4_097)]]),
     },
     {
-      name: "commit for a partition that is not there",
+      name: "commit for an unknown partition",
       api: OFFSET_COMMIT,
       request: (context) => commit(context, "simple", "", -1, [[7, 3, ""]]),
     },
     {
-      name: "commit for a topic that is not there",
+      name: "commit for an unknown topic",
       api: OFFSET_COMMIT,
       request: {
         GroupId: "simple",
@@ -190,7 +197,11 @@ export const groupsScript: Script = {
       },
     },
     { name: "offsets", api: OFFSET_FETCH, request: (context) => fetchOffsets(context, LAST, false) },
-    { name: "offsets of nobody", api: OFFSET_FETCH, request: (context) => fetchOffsets(context, "none", false) },
+    {
+      name: "offsets of an unknown group",
+      api: OFFSET_FETCH,
+      request: (context) => fetchOffsets(context, "none", false),
+    },
     {
       name: "all offsets",
       api: OFFSET_FETCH,
@@ -202,9 +213,9 @@ export const groupsScript: Script = {
       api: DESCRIBE_GROUPS,
       request: { Groups: [LAST, "nowhere", "simple"], IncludeAuthorizedOperations: true },
     },
-    { name: "describe a group without a name", api: DESCRIBE_GROUPS, request: { Groups: [""] } },
+    { name: "describe a group with an empty id", api: DESCRIBE_GROUPS, request: { Groups: [""] } },
     {
-      name: "list groups in a state",
+      name: "list groups by state",
       api: LIST_GROUPS,
       versions: (version) => version >= 4,
       request: { StatesFilter: ["Stable"], TypesFilter: [] },
@@ -227,19 +238,19 @@ export const groupsScript: Script = {
     },
     { name: "fetch negative offsets", api: OFFSET_FETCH, request: (context) => fetchOffsets(context, "reset", false) },
     {
-      name: "delete offsets of no group",
+      name: "delete offsets of an unknown group",
       api: OFFSET_DELETE,
       request: { GroupId: "nowhere", Topics: [{ Name: "grouped", Partitions: [{ PartitionIndex: 0 }] }] },
     },
     {
-      name: "delete groups that are not empty or not there",
+      name: "delete non-empty and unknown groups",
       api: DELETE_GROUPS,
       request: {
         GroupsNames: [LAST, "nowhere", ""],
       },
     },
-    { name: "leave as nobody", api: LEAVE_GROUP, request: leave(LAST, "unknown") },
-    { name: "leave no group", api: LEAVE_GROUP, request: leave("none", "unknown") },
+    { name: "leave as an unknown member", api: LEAVE_GROUP, request: leave(LAST, "unknown") },
+    { name: "leave an unknown group", api: LEAVE_GROUP, request: leave("none", "unknown") },
     {
       name: "leave",
       api: LEAVE_GROUP,
@@ -254,7 +265,7 @@ export const groupsScript: Script = {
       name: "producer id",
       api: INIT_PRODUCER_ID,
       request: { TransactionalId: null, TransactionTimeoutMs: 60_000 },
-      isSettled: (answer) => answer["ErrorCode"] !== 14,
+      isSettled: (response) => response["ErrorCode"] !== 14,
     },
     {
       name: "producer id for an empty transactional id",
@@ -262,13 +273,13 @@ export const groupsScript: Script = {
       request: { TransactionalId: "", TransactionTimeoutMs: 60_000 },
     },
     {
-      name: "producer id with an id alone",
+      name: "producer id with an id but no epoch",
       api: INIT_PRODUCER_ID,
       versions: (version) => version >= 3,
       request: { TransactionalId: null, TransactionTimeoutMs: 60_000, ProducerId: 3 },
     },
     {
-      name: "producer id with an epoch alone",
+      name: "producer id with an epoch but no id",
       api: INIT_PRODUCER_ID,
       versions: (version) => version >= 3,
       request: { TransactionalId: null, TransactionTimeoutMs: 60_000, ProducerEpoch: 3 },

@@ -1,4 +1,7 @@
-/** DeleteRecords, DescribeLogDirs, ElectLeaders, reassignments, ACLs, quotas, SASL: good and bad, at every version. */
+/**
+ * Valid and invalid DeleteRecords, DescribeLogDirs, ElectLeaders, reassignment, ACL, quota and SASL requests, at every
+ * version.
+ */
 import type { Message } from "../message_definitions.ts";
 import type { Script, Step } from "../step.ts";
 
@@ -81,7 +84,7 @@ export const partitionsScript: Script = {
   name: "partitions",
   steps: [
     {
-      name: "partitions: topics to work on",
+      name: "partitions: create topics",
       api: CREATE_TOPICS,
       versions: (version) => version === 2,
       request: {
@@ -90,22 +93,22 @@ export const partitionsScript: Script = {
       },
     },
     {
-      name: "partitions: they are there",
+      name: "partitions: wait for partitions",
       api: DESCRIBE_LOG_DIRS,
       versions: (version) => version === 1,
       request: { Topics: [{ Topic: "parts", Partitions: [0, 1] }] },
-      isSettled: (answer) => JSON.stringify(answer).split('"PartitionIndex"').length - 1 === 2,
+      isSettled: (response) => JSON.stringify(response).split('"PartitionIndex"').length - 1 === 2,
     },
-    { name: "delete records: nothing", api: DELETE_RECORDS, request: deleteRecords([]) },
+    { name: "delete records: no topics", api: DELETE_RECORDS, request: deleteRecords([]) },
     { name: "delete records: no partitions", api: DELETE_RECORDS, request: deleteRecords([["parts"]]) },
     {
-      name: "delete records: of an empty partition",
+      name: "delete records: empty partition",
       api: DELETE_RECORDS,
       isRead: true,
       request: deleteRecords([["parts", [0, 0], [1, -1]]]),
     },
     {
-      name: "delete records: bad",
+      name: "delete records: invalid",
       api: DELETE_RECORDS,
       request: deleteRecords([
         ["parts", [0, 1], [1, -2], [2, 0], [-1, 0]],
@@ -117,12 +120,12 @@ export const partitionsScript: Script = {
       ]),
     },
     {
-      name: "delete records: twice",
+      name: "delete records: duplicates",
       api: DELETE_RECORDS,
       request: deleteRecords([["parts", [0, 5], [0, 0]], ["parts", [1, 0]]]),
     },
     {
-      name: "delete records: without time",
+      name: "delete records: zero timeout",
       api: DELETE_RECORDS,
       request: deleteRecords([["parts", [0, 0]]], 0),
     },
@@ -149,12 +152,12 @@ export const partitionsScript: Script = {
       }),
     })),
     {
-      name: "elect leaders: of nothing",
+      name: "elect leaders: no partitions",
       api: ELECT_LEADERS,
       request: { TopicPartitions: [], TimeoutMs: 10_000 },
     },
     {
-      name: "elect leaders: without time",
+      name: "elect leaders: zero timeout",
       api: ELECT_LEADERS,
       request: { TopicPartitions: [{ Topic: "parts", Partitions: [0] }], TimeoutMs: 0 },
     },

@@ -1,4 +1,4 @@
-/** CreateTopics, DeleteTopics, CreatePartitions: good and bad, at every version. */
+/** Valid and invalid CreateTopics, DeleteTopics and CreatePartitions requests, at every version. */
 import type { Message } from "../message_definitions.ts";
 import { NO_ID, type Script } from "../step.ts";
 
@@ -80,7 +80,7 @@ const GOOD_CONFIGS: readonly (readonly [string, string])[] = [
   ["message.timestamp.before.max.ms", "0"],
 ];
 
-/** Settings that tools copy from cluster to cluster, and that change nothing here. */
+/** Configs that tools copy between clusters and that have no effect in Sentinel. */
 const COPIED_CONFIGS: readonly (readonly [string, string])[] = [
   ["compression.lz4.level", "12"],
   ["file.delete.delay.ms", "1000"],
@@ -114,18 +114,18 @@ export const topicsScript: Script = {
           configured(`configured-${version}`, ...GOOD_CONFIGS),
           configured(`twice-${version}`, ["retention.ms", "1"], ["retention.ms", "2"]),
         ]),
-      keep: (answer, version) => {
-        const made = (answer["Topics"] as readonly Message[]).find(({ Name }) => Name === `plain-${version}`);
-        return version < 7 ? {} : { topicId: made!["TopicId"] as string };
+      keep: (response, version) => {
+        const created = (response["Topics"] as readonly Message[]).find(({ Name }) => Name === `plain-${version}`);
+        return version < 7 ? {} : { topicId: created!["TopicId"] as string };
       },
     },
     {
-      name: "create topics with copied settings",
+      name: "create topics with copied configs",
       api: CREATE_TOPICS,
       request: ({ version }) => create([configured(`copied-${version}`, ...COPIED_CONFIGS)]),
     },
     {
-      name: "create topics that are only checked",
+      name: "create topics with validateOnly",
       api: CREATE_TOPICS,
       request: create([topic("checked", { NumPartitions: 3 }), configured("checked-config", ["retention.ms", "7"])], {
         validateOnly: true,
@@ -138,17 +138,17 @@ export const topicsScript: Script = {
         create([topic(`plain-${version}`), topic(`plain_${version}`), topic(`a.${version}`), topic(`b_${version}`)]),
     },
     {
-      name: "create topics whose twin was made",
+      name: "create topics whose names collide with existing topics",
       api: CREATE_TOPICS,
       request: ({ version }) => create([topic(`a_${version}`), topic(`b.${version}`)]),
     },
     {
-      name: "create topics with bad names",
+      name: "create topics with invalid names",
       api: CREATE_TOPICS,
       request: create([...BAD_NAMES.map((name) => topic(name)), topic("__cluster_metadata")]),
     },
     {
-      name: "create topics with bad numbers",
+      name: "create topics with invalid partition counts or replication factors",
       api: CREATE_TOPICS,
       request: create([
         topic("p0", { NumPartitions: 0 }),
@@ -161,7 +161,7 @@ export const topicsScript: Script = {
       ]),
     },
     {
-      name: "create topics with bad assignments",
+      name: "create topics with invalid assignments",
       api: CREATE_TOPICS,
       request: create([
         topic("as-r", { Assignments: [{ PartitionIndex: 0, BrokerIds: [1] }] }),
@@ -178,12 +178,12 @@ export const topicsScript: Script = {
       ]),
     },
     {
-      name: "create topics with bad settings",
+      name: "create topics with invalid configs",
       api: CREATE_TOPICS,
       request: create(BAD_CONFIGS.map((config, at) => configured(`bad-config-${at}`, config))),
     },
     {
-      name: "create topics with several faults",
+      name: "create topics with multiple errors",
       api: CREATE_TOPICS,
       request: create([
         configured("a b", ["x", null]),
@@ -193,22 +193,22 @@ export const topicsScript: Script = {
       ]),
     },
     {
-      name: "create topics that are named twice",
+      name: "create topics with duplicate names",
       api: CREATE_TOPICS,
       request: ({ version }) => create([topic("twice"), topic(`once-${version}`), topic("twice"), topic("twice")]),
     },
     {
-      name: "create more partitions than a request may",
+      name: "create more partitions than one request allows",
       api: CREATE_TOPICS,
       request: create([topic("much", { NumPartitions: 6_000 }), topic("more", { NumPartitions: 4_001 }), topic("a b")]),
     },
     {
-      name: "create topics without time",
+      name: "create topics with a zero timeout",
       api: CREATE_TOPICS,
       request: ({ version }) => create([topic(`hurry-${version}`), topic("a b")], { timeoutMs: 0 }),
     },
     {
-      name: "metadata of what was made",
+      name: "metadata of the created topics",
       api: METADATA,
       isRead: true,
       versions: (version) => version >= 10,
@@ -219,7 +219,7 @@ export const topicsScript: Script = {
     },
     { name: "partitions: none", api: CREATE_PARTITIONS, request: partitions([]) },
     {
-      name: "partitions: checked",
+      name: "partitions: validate only",
       api: CREATE_PARTITIONS,
       isRead: true,
       request: partitions([
@@ -240,7 +240,7 @@ export const topicsScript: Script = {
       }]),
     })),
     {
-      name: "partitions: unknown and twice",
+      name: "partitions: unknown and duplicate topics",
       api: CREATE_PARTITIONS,
       request: partitions([
         { Name: "none", Count: 4, Assignments: null },
@@ -252,16 +252,16 @@ export const topicsScript: Script = {
     {
       name: "partitions: too many",
       api: CREATE_PARTITIONS,
-      // Kafka would make them, though it answers that it failed.
+      // Validate only, because Kafka would create the partitions even though it returns an error.
       request: partitions([{ Name: "plain-5", Count: 10_004, Assignments: null }], { ValidateOnly: true }),
     },
     {
-      name: "partitions: without time",
+      name: "partitions: zero timeout",
       api: CREATE_PARTITIONS,
       request: partitions([{ Name: "plain-5", Count: 4, Assignments: null }], { TimeoutMs: 0, ValidateOnly: true }),
     },
     {
-      name: "partitions: more",
+      name: "partitions: increase",
       api: CREATE_PARTITIONS,
       request: ({ version }) => partitions([{ Name: "plain-4", Count: 4 + version, Assignments: null }]),
     },
@@ -296,7 +296,7 @@ export const topicsScript: Script = {
       }),
     },
     {
-      name: "delete topics that are named twice",
+      name: "delete duplicate topics",
       api: DELETE_TOPICS,
       versions: (version) => version >= 6,
       request: ({ recall }) => ({
@@ -310,7 +310,7 @@ export const topicsScript: Script = {
       }),
     },
     {
-      name: "delete topics without time",
+      name: "delete topics with a zero timeout",
       api: DELETE_TOPICS,
       versions: (version) => version < 6,
       request: ({ version }) => ({ TopicNames: [`twice-${version + 1}`], TimeoutMs: 0 }),

@@ -5,6 +5,6 @@ import { roundTrip, stopsUnderFakedTimers } from "./checks.cjs";
 
 let clock;
 
-test("a record goes there and back", () => roundTrip(startBroker));
-test("the broker stops under faked timers", () =>
+test("startBroker() round-trips a record", () => roundTrip(startBroker));
+test("the broker stops with fake timers installed", () =>
   stopsUnderFakedTimers(startBroker, () => clock = FakeTimers.install(), () => clock.uninstall()));

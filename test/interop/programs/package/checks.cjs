@@ -1,11 +1,11 @@
-/** What each test runner does with the installed package; CommonJS, since jest takes nothing else. */
+/** The checks that each test runner runs against the installed package. CommonJS, because Jest requires it. */
 const assert = require("node:assert/strict");
 
 const JSON_BODY = { "content-type": "application/json" };
 
 const { createClient } = require("@sentinel-log/broker");
 
-/** A record that is produced with fetch is read back. */
+/** Checks that records produced with fetch and with the client can be read back. */
 exports.roundTrip = async function roundTrip(startBroker) {
   const broker = await startBroker();
   const records = `${broker.http}/v1/topics/orders/records`;
@@ -25,7 +25,10 @@ exports.roundTrip = async function roundTrip(startBroker) {
   await assert.rejects(fetch(records));
 };
 
-/** `fakeTime` begins to fake timers and dates, `realTime` ends it; once before the broker starts, once while it streams. */
+/**
+ * Checks that the broker stops with fake timers installed, either before it starts or while it is streaming.
+ * `fakeTime` installs fake timers and dates, and `realTime` removes them.
+ */
 exports.stopsUnderFakedTimers = async function stopsUnderFakedTimers(startBroker, fakeTime, realTime) {
   for (const isFakedFromStart of [false, true]) {
     if (isFakedFromStart) fakeTime();

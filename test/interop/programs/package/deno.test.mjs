@@ -1,4 +1,4 @@
 import { startBroker } from "@sentinel-log/broker/testing";
 import { roundTrip } from "./checks.cjs";
 
-Deno.test("a record goes there and back", () => roundTrip(startBroker));
+Deno.test("startBroker() round-trips a record", () => roundTrip(startBroker));

@@ -1,6 +1,6 @@
 const { startBroker } = require("@sentinel-log/broker/testing");
 const { roundTrip, stopsUnderFakedTimers } = require("./checks.cjs");
 
-test("a record goes there and back", () => roundTrip(startBroker));
-test("the broker stops under faked timers", () =>
+test("startBroker() round-trips a record", () => roundTrip(startBroker));
+test("the broker stops with fake timers installed", () =>
   stopsUnderFakedTimers(startBroker, () => jest.useFakeTimers(), () => jest.useRealTimers()));

@@ -3,8 +3,8 @@ import { mock, test } from "node:test";
 import { startBroker } from "@sentinel-log/broker/testing";
 import { roundTrip, stopsUnderFakedTimers } from "./checks.cjs";
 
-test("a record goes there and back", () => roundTrip(startBroker));
-test("the same from CommonJS", () =>
+test("startBroker() round-trips a record", () => roundTrip(startBroker));
+test("startBroker() round-trips a record when loaded from CommonJS", () =>
   roundTrip(createRequire(import.meta.url)("@sentinel-log/broker/testing").startBroker));
-test("the broker stops under faked timers", () =>
+test("the broker stops with fake timers installed", () =>
   stopsUnderFakedTimers(startBroker, () => mock.timers.enable(), () => mock.timers.reset()));

@@ -1,4 +1,4 @@
-/** The same declarations, as a module that is loaded with `require` sees them. */
+/** Checks the same declarations from a CommonJS module. */
 import testing = require("@sentinel-log/broker/testing");
 
 export const start: (options: { partitions: number }) => Promise<{ kafka: string; stop(): Promise<void> }> =

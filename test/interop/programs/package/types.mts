@@ -1,4 +1,4 @@
-/** Checked by TypeScript only: the declarations say what a test needs, and no more is allowed. */
+/** Type-checked only: the declarations must accept valid usage and reject invalid usage. */
 import { type Client, ClientError, createClient, type StoredRecord } from "@sentinel-log/broker";
 import { createClient as createCborClient } from "@sentinel-log/broker/cbor";
 import { startBroker, type TestBroker, type TestBrokerOptions } from "@sentinel-log/broker/testing";
@@ -13,10 +13,10 @@ const log: Client = createClient(broker.http, { token: "t" });
 await createCborClient(broker.http).produce("orders", { value: new Uint8Array() });
 try {
   for await (const record of log.consume("orders")) {
-    const whole: StoredRecord = record;
-    whole.json<{ total: number }>().total.toFixed();
+    const typed: StoredRecord = record;
+    typed.json<{ total: number }>().total.toFixed();
   }
-  // @ts-expect-error A record has a value.
+  // @ts-expect-error A record requires a value.
   await log.produce("orders", { key: "u1" });
 } catch (error) {
   if (error instanceof ClientError && error.code === "unknown_topic") error.problem["detail"];

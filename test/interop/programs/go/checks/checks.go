@@ -1,4 +1,4 @@
-// Package checks prints the lines that test/clients/checks.mjs describes.
+// Package checks runs checks and prints their results in the format described in test/clients/checks.mjs.
 package checks
 
 import (
@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// WaitMax is how long a check waits for anything: what has not come by then never will.
+// WaitMax is the time after which a wait is considered hung.
 const WaitMax = 40 * time.Second
 
-// Codecs are Kafka's, by the names of compression.type.
+// Codecs lists Kafka's codecs by their compression.type names.
 var Codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// Broker is the address that the program was given.
+// Broker returns the broker address from the command line.
 func Broker() string {
 	if len(os.Args) != 2 {
 		fmt.Fprintln(os.Stderr, "Usage: program HOST:PORT")
@@ -25,7 +25,7 @@ func Broker() string {
 	return os.Args[1]
 }
 
-// Nodes is how many brokers there are.
+// Nodes returns the number of brokers.
 func Nodes() int {
 	if os.Getenv("SENTINEL_TEST_NODES") == "3" {
 		return 3
@@ -33,7 +33,7 @@ func Nodes() int {
 	return 1
 }
 
-// Check runs one check and prints how it went; a panic is a failure too.
+// Check runs one check and prints the result. A panic fails the check.
 func Check(capability, what string, run func() error) {
 	err := func() (err error) {
 		defer func() {
@@ -51,38 +51,38 @@ func Check(capability, what string, run func() error) {
 	fmt.Printf("failed %s: %s: %s\n", capability, what, reason[:min(len(reason), 500)])
 }
 
-// Cannot prints that the client has no means for something.
-func Cannot(capability, what, reason string) {
+// Skip reports a check that the client does not support.
+func Skip(capability, what, reason string) {
 	fmt.Printf("none %s: %s: %s\n", capability, what, reason)
 }
 
-// Equal compares by what both print.
-func Equal(found, wanted any, what string) error {
-	left, right := fmt.Sprintf("%v", found), fmt.Sprintf("%v", wanted)
+// Equal compares two values by their default formatting.
+func Equal(found, expected any, what string) error {
+	left, right := fmt.Sprintf("%v", found), fmt.Sprintf("%v", expected)
 	if left == right {
 		return nil
 	}
-	return fmt.Errorf("%s is %s, not %s", what, left[:min(len(left), 200)], right[:min(len(right), 200)])
+	return fmt.Errorf("%s: expected %s, got %s", what, right[:min(len(right), 200)], left[:min(len(left), 200)])
 }
 
-// Until polls until done says so.
+// Until polls until done returns true.
 func Until(done func() bool, what func() string) error {
 	for end := time.Now().Add(WaitMax); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			return fmt.Errorf("not after %v: %s", WaitMax, what())
+			return fmt.Errorf("timed out after %v waiting for: %s", WaitMax, what())
 		}
 	}
 	return nil
 }
 
-// Fresh is a name that no run before has used.
+// Fresh returns a name that is unique across runs.
 func Fresh(name string) string {
 	random := make([]byte, 4)
 	_, _ = rand.Read(random)
 	return name + "-" + hex.EncodeToString(random)
 }
 
-// Numbered are the values of counted records.
+// Numbered returns sequentially numbered record values.
 func Numbered(count, from int) []string {
 	values := make([]string, count)
 	for index := range values {

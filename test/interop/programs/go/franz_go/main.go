@@ -1,4 +1,4 @@
-// franz-go against a broker.
+// Runs the franz-go checks against a broker.
 package main
 
 import (
@@ -49,7 +49,7 @@ func createTopic(name string, partitions int32, configs map[string]*string) (str
 	return topic, checks.Until(func() bool {
 		listed, err := admin.ListEndOffsets(ctx, topic)
 		return err == nil && listed.Error() == nil && len(listed[topic]) == int(partitions)
-	}, func() string { return "every partition is served" })
+	}, func() string { return "every partition has a leader" })
 }
 
 func produce(records []*kgo.Record, options ...kgo.Opt) error {
@@ -100,7 +100,7 @@ func values(records []*kgo.Record) []string {
 }
 
 func produceChecks() {
-	checks.Check("produce", "keys and values of all shapes, acks all", func() error {
+	checks.Check("produce", "edge-case keys and values with acks=all", func() error {
 		topic, err := createTopic("shapes", 1, nil)
 		if err != nil {
 			return err
@@ -141,17 +141,17 @@ func produceChecks() {
 			if err := produce(numberedRecords(topic, checks.Numbered(1000, 0)), options...); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, checks.Numbered(1000, 0))
+			return expectValues(topic, checks.Numbered(1000, 0))
 		})
 	}
-	checks.Check("produce", "a topic that the producer creates", func() error {
+	checks.Check("produce", "topic auto-creation", func() error {
 		topic := checks.Fresh("franz-created-by-producing")
 		if err := produce(numberedRecords(topic, checks.Numbered(1, 0))); err != nil {
 			return err
 		}
-		return holdsInOrder(topic, checks.Numbered(1, 0))
+		return expectValues(topic, checks.Numbered(1, 0))
 	})
-	checks.Check("headers", "several, of one name, null, empty and binary", func() error {
+	checks.Check("headers", "multiple, duplicate, null, empty and binary headers", func() error {
 		topic, err := createTopic("headers", 1, nil)
 		if err != nil {
 			return err
@@ -171,13 +171,13 @@ func produceChecks() {
 	})
 }
 
-// holdsInOrder reads a topic of one partition from its start.
-func holdsInOrder(topic string, wanted []string) error {
-	read, err := readAll(topic, len(wanted))
+// expectValues checks that a single-partition topic contains the given values, in order.
+func expectValues(topic string, expected []string) error {
+	read, err := readAll(topic, len(expected))
 	if err != nil {
 		return err
 	}
-	return checks.Equal(values(read), wanted, "what is read")
+	return checks.Equal(values(read), expected, "consumed records")
 }
 
 func codecAndTimeChecks() {
@@ -191,17 +191,17 @@ func codecAndTimeChecks() {
 			if err != nil {
 				return err
 			}
-			wanted := checks.Numbered(5000, 0)
-			for index := range wanted {
-				wanted[index] = strings.Repeat(wanted[index], 20)
+			expected := checks.Numbered(5000, 0)
+			for index := range expected {
+				expected[index] = strings.Repeat(expected[index], 20)
 			}
-			if err := produce(numberedRecords(topic, wanted), kgo.ProducerBatchCompression(codecs[name])); err != nil {
+			if err := produce(numberedRecords(topic, expected), kgo.ProducerBatchCompression(codecs[name])); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, wanted)
+			return expectValues(topic, expected)
 		})
 	}
-	checks.Check("idempotent", "50,000 records, each once and in order", func() error {
+	checks.Check("idempotent", "50,000 records are stored exactly once and in order", func() error {
 		topic, err := createTopic("idempotent", 1, nil)
 		if err != nil {
 			return err
@@ -210,9 +210,9 @@ func codecAndTimeChecks() {
 		if err := produce(numberedRecords(topic, checks.Numbered(50_000, 0)), options...); err != nil {
 			return err
 		}
-		return holdsInOrder(topic, checks.Numbered(50_000, 0))
+		return expectValues(topic, checks.Numbered(50_000, 0))
 	})
-	checks.Check("offsets by time", "the first offset at or after a time; start, end, newest", func() error {
+	checks.Check("offsets by time", "by timestamp, earliest, latest and max timestamp", func() error {
 		ctx, cancel := within()
 		defer cancel()
 		topic, err := createTopic("times", 1, nil)
@@ -239,7 +239,7 @@ func codecAndTimeChecks() {
 		ends, _ := admin.ListEndOffsets(ctx, topic)
 		starts, _ := admin.ListStartOffsets(ctx, topic)
 		found = append(found, starts[topic][0].Offset, ends[topic][0].Offset)
-		// After the last record kadm puts the end in place of Kafka's −1.
+		// For a timestamp after the last record, kadm replaces Kafka's −1 with the end offset.
 		return checks.Equal(found, []int64{0, 0, 4, 9, 10, 0, 10}, "offsets")
 	})
 }
@@ -265,15 +265,15 @@ func committed(group string) int64 {
 }
 
 func groupChecks() {
-	checks.Check("group", "commits are kept, the next member goes on after them", func() error {
+	checks.Check("group", "a new member resumes from the committed offsets", func() error {
 		topic, err := createTopic("group", 3, nil)
 		if err != nil {
 			return err
 		}
 		group := checks.Fresh("franz-group")
 		for _, from := range []int{0, 40} {
-			wanted := checks.Numbered(40, from)
-			if err := produce(numberedRecords(topic, wanted)); err != nil {
+			expected := checks.Numbered(40, from)
+			if err := produce(numberedRecords(topic, expected)); err != nil {
 				return err
 			}
 			member := newClient(groupOptions(group, topic)...)
@@ -287,8 +287,8 @@ func groupChecks() {
 			}
 			found := values(read)
 			sort.Strings(found)
-			sort.Strings(wanted)
-			if err := checks.Equal(found, wanted, "what the member is given"); err != nil {
+			sort.Strings(expected)
+			if err := checks.Equal(found, expected, "consumed records"); err != nil {
 				return err
 			}
 			if err := checks.Equal(committed(group), from+40, "the sum of committed offsets"); err != nil {
@@ -300,7 +300,7 @@ func groupChecks() {
 	checks.Check("group", "list, describe, set offsets, delete", groupAdmin)
 	balancers := map[string]kgo.GroupBalancer{"cooperative": kgo.CooperativeStickyBalancer(), "eager": kgo.RangeBalancer()}
 	for name, balancer := range balancers {
-		checks.Check("rebalance", name+": members come and go while a producer writes, no record is missed", func() error {
+		checks.Check("rebalance", name+": no record is missed while members join and leave during produce", func() error {
 			return rebalance(kgo.Balancers(balancer))
 		})
 	}
@@ -347,7 +347,7 @@ func groupAdmin() error {
 	if err != nil {
 		return err
 	}
-	if err := checks.Equal(values(read), checks.Numbered(3, 2), "what is read after the seek"); err != nil {
+	if err := checks.Equal(values(read), checks.Numbered(3, 2), "records after the offset reset"); err != nil {
 		return err
 	}
 	_, err = admin.DeleteGroup(ctx, group)
@@ -426,13 +426,13 @@ func rebalance(balancers kgo.Opt) error {
 func adminChecks() {
 	ctx, cancel := within()
 	defer cancel()
-	checks.Check("admin", "topics: create, refuse a second, list, grow, delete", func() error {
+	checks.Check("admin", "topics: create, reject a duplicate, list, add partitions, delete", func() error {
 		topic, err := createTopic("admin", 2, nil)
 		if err != nil {
 			return err
 		}
 		if _, err := admin.CreateTopic(ctx, 1, 1, nil, topic); !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("created again: %v", err)
+			return fmt.Errorf("the duplicate topic was not rejected as expected: %v", err)
 		}
 		if _, err := admin.UpdatePartitions(ctx, 5, topic); err != nil {
 			return err
@@ -450,9 +450,9 @@ func adminChecks() {
 		return checks.Until(func() bool {
 			listed, err := admin.ListTopics(ctx)
 			return err == nil && !listed.Has(topic)
-		}, func() string { return "the topic is gone" })
+		}, func() string { return "the topic is deleted" })
 	})
-	checks.Check("admin", "settings: describe and alter", func() error {
+	checks.Check("admin", "configs: describe and alter", func() error {
 		value := "123456"
 		topic, err := createTopic("config", 1, map[string]*string{"retention.ms": &value})
 		if err != nil {
@@ -498,7 +498,7 @@ func adminChecks() {
 		if err != nil {
 			return err
 		}
-		return checks.Equal([]any{deleted[topic][0].LowWatermark, len(cluster.Brokers)}, []any{4, checks.Nodes()}, "start, brokers")
+		return checks.Equal([]any{deleted[topic][0].LowWatermark, len(cluster.Brokers)}, []any{4, checks.Nodes()}, "log start offset, brokers")
 	})
 }
 

@@ -1,4 +1,4 @@
-// franz-go as a producer for test/faults/cluster/producer_program.ts.
+// A franz-go producer for test/faults/cluster/producer_program.ts.
 package main
 
 import (

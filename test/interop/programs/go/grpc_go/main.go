@@ -1,4 +1,4 @@
-// Reads large streams with grpc-go, which widens its windows while they are open.
+// Reads large streams with grpc-go, which grows its flow-control windows while streams are open.
 package main
 
 import (
@@ -23,7 +23,7 @@ const (
 	size    = 1_000_000
 )
 
-// raw passes messages as bytes: what they say is checked with generated code elsewhere.
+// raw is a codec that passes messages through as bytes. Other checks verify their contents with generated code.
 type raw struct{}
 
 func (raw) Marshal(message any) ([]byte, error) { return *(message.(*[]byte)), nil }
@@ -85,7 +85,7 @@ func consume(connection *grpc.ClientConn) error {
 func main() {
 	connection, err := connect()
 	checks.Check("unary", "24 records of 1 MB", func() error { return errors.Join(err, produce(connection)) })
-	checks.Check("stream", "24 MB, five times on a connection of its own", func() error {
+	checks.Check("stream", "24 MB, five times, each on a new connection", func() error {
 		for try := 0; try < 5; try++ {
 			fresh, err := connect()
 			if err == nil {
@@ -97,7 +97,7 @@ func main() {
 		}
 		return nil
 	})
-	checks.Check("stream", "24 streams of 24 MB at once on one connection", func() error {
+	checks.Check("stream", "24 concurrent streams of 24 MB on one connection", func() error {
 		start := time.Now()
 		failures := make([]error, streams)
 		var all sync.WaitGroup

@@ -1,4 +1,4 @@
-// segmentio/kafka-go against a broker.
+// Runs the segmentio/kafka-go checks against a broker.
 package main
 
 import (
@@ -41,7 +41,7 @@ func createTopic(name string, partitions int, configs ...kafka.ConfigEntry) stri
 	if err := made.Errors[topic]; err != nil {
 		panic(err)
 	}
-	if err := checks.Until(func() bool { return partitionsOf(topic) == partitions }, func() string { return "every partition" }); err != nil {
+	if err := checks.Until(func() bool { return partitionsOf(topic) == partitions }, func() string { return "every partition has a leader" }); err != nil {
 		panic(err)
 	}
 	return topic
@@ -95,8 +95,8 @@ func readAll(topic string, count int) ([]kafka.Message, error) {
 	return messages, err
 }
 
-func holdsInOrder(topic string, wanted []string) error {
-	read, err := readAll(topic, len(wanted))
+func expectValues(topic string, expected []string) error {
+	read, err := readAll(topic, len(expected))
 	if err != nil {
 		return err
 	}
@@ -104,11 +104,11 @@ func holdsInOrder(topic string, wanted []string) error {
 	for index, message := range read {
 		found[index] = string(message.Value)
 	}
-	return checks.Equal(found, wanted, "what is read")
+	return checks.Equal(found, expected, "consumed records")
 }
 
 func produceChecks() {
-	checks.Check("produce", "keys and values of all shapes, acks all", func() error {
+	checks.Check("produce", "edge-case keys and values with acks=all", func() error {
 		topic := createTopic("shapes", 1)
 		large := strings.Repeat("Sentinel ", 20_000)
 		messages := []kafka.Message{
@@ -124,11 +124,11 @@ func produceChecks() {
 		}
 		var found []any
 		for _, message := range read {
-			// An empty value comes as nil, like that of a tombstone.
+			// kafka-go returns an empty value as nil, like a tombstone.
 			found = append(found, string(message.Key), string(message.Value), message.Offset)
 		}
-		wanted := []any{"plain", "value", 0, "", "without a key", 1, "tombstone", "", 2, "", "", 3, "large", large, 4}
-		return checks.Equal(found, wanted, "what is read")
+		expected := []any{"plain", "value", 0, "", "without a key", 1, "tombstone", "", 2, "", "", 3, "large", large, 4}
+		return checks.Equal(found, expected, "consumed records")
 	})
 	for name, acks := range map[string]kafka.RequiredAcks{"1": kafka.RequireOne, "0": kafka.RequireNone} {
 		checks.Check("produce", "acks "+name, func() error {
@@ -136,10 +136,10 @@ func produceChecks() {
 			if err := produce(topic, messagesOf(checks.Numbered(1000, 0)), func(writer *kafka.Writer) { writer.RequiredAcks = acks }); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, checks.Numbered(1000, 0))
+			return expectValues(topic, checks.Numbered(1000, 0))
 		})
 	}
-	checks.Check("headers", "several, of one name, empty and binary", func() error {
+	checks.Check("headers", "multiple, duplicate, empty and binary headers", func() error {
 		topic := createTopic("headers", 1)
 		headers := []kafka.Header{
 			{Key: "one", Value: []byte("1")}, {Key: "one", Value: []byte("2")}, {Key: "empty", Value: []byte{}},
@@ -163,18 +163,18 @@ func codecAndTimeChecks() {
 	for _, name := range checks.Codecs {
 		checks.Check("codecs", name, func() error {
 			topic := createTopic("codec-"+name, 1)
-			wanted := checks.Numbered(5000, 0)
-			for index := range wanted {
-				wanted[index] = strings.Repeat(wanted[index], 20)
+			expected := checks.Numbered(5000, 0)
+			for index := range expected {
+				expected[index] = strings.Repeat(expected[index], 20)
 			}
-			if err := produce(topic, messagesOf(wanted), func(writer *kafka.Writer) { writer.Compression = codecs[name] }); err != nil {
+			if err := produce(topic, messagesOf(expected), func(writer *kafka.Writer) { writer.Compression = codecs[name] }); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, wanted)
+			return expectValues(topic, expected)
 		})
 	}
-	checks.Cannot("idempotent", "each record once", "kafka-go has no idempotent producer")
-	checks.Check("offsets by time", "the first offset at or after a time; none after the last; start, end", func() error {
+	checks.Skip("idempotent", "each record once", "kafka-go has no idempotent producer")
+	checks.Check("offsets by time", "by timestamp, earliest and latest; none after the last record", func() error {
 		topic := createTopic("times", 1)
 		start := time.Now().Add(-100 * time.Second).Truncate(time.Millisecond)
 		var messages []kafka.Message
@@ -201,14 +201,14 @@ func codecAndTimeChecks() {
 	})
 }
 
-// member reads as a member of a group until it is told to leave.
+// member consumes in a group until leave is called.
 type member struct {
 	reader *kafka.Reader
 	stop   context.CancelFunc
 	ended  chan error
 }
 
-func join(group, topic string, given *seen) *member {
+func join(group, topic string, consumed *seen) *member {
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers: []string{broker}, GroupID: group, Topic: topic, StartOffset: kafka.FirstOffset,
 		MaxWait: 100 * time.Millisecond, SessionTimeout: 10 * time.Second, HeartbeatInterval: 300 * time.Millisecond,
@@ -220,8 +220,8 @@ func join(group, topic string, given *seen) *member {
 		for ctx.Err() == nil && err == nil {
 			var message kafka.Message
 			if message, err = reader.FetchMessage(ctx); err == nil {
-				given.take(string(message.Value))
-				// What was taken is committed, also while the member leaves.
+				consumed.take(string(message.Value))
+				// Commit every consumed record, even while the member is leaving.
 				err = reader.CommitMessages(context.Background(), message)
 			}
 		}
@@ -238,7 +238,7 @@ func (m *member) leave() error {
 	return <-m.ended
 }
 
-// seen collects what members are given.
+// seen collects the values that members consume.
 type seen struct {
 	lock   sync.Mutex
 	values map[string]bool
@@ -262,11 +262,11 @@ func (s *seen) sorted() []string {
 }
 
 func committed(group, topic string, partitions int) (sum int64) {
-	asked := make([]int, partitions)
-	for index := range asked {
-		asked[index] = index
+	requested := make([]int, partitions)
+	for index := range requested {
+		requested[index] = index
 	}
-	request := &kafka.OffsetFetchRequest{GroupID: group, Topics: map[string][]int{topic: asked}}
+	request := &kafka.OffsetFetchRequest{GroupID: group, Topics: map[string][]int{topic: requested}}
 	for _, partition := range must(client.OffsetFetch(context.Background(), request)).Topics[topic] {
 		sum += max(0, partition.CommittedOffset)
 	}
@@ -283,21 +283,21 @@ func isListed(group string) bool {
 }
 
 func groupChecks() {
-	checks.Check("group", "commits are kept, the next member goes on after them; list and delete the group", func() error {
+	checks.Check("group", "a new member resumes from the committed offsets; list and delete the group", func() error {
 		topic, group := createTopic("group", 3), checks.Fresh("kafka-go-group")
 		for _, from := range []int{0, 40} {
-			wanted := checks.Numbered(40, from)
-			if err := produce(topic, messagesOf(wanted), nil); err != nil {
+			expected := checks.Numbered(40, from)
+			if err := produce(topic, messagesOf(expected), nil); err != nil {
 				return err
 			}
-			given := &seen{values: map[string]bool{}}
-			one := join(group, topic, given)
-			err := checks.Until(func() bool { return len(given.sorted()) >= 40 }, func() string { return fmt.Sprint(len(given.sorted())) })
+			consumed := &seen{values: map[string]bool{}}
+			one := join(group, topic, consumed)
+			err := checks.Until(func() bool { return len(consumed.sorted()) >= 40 }, func() string { return fmt.Sprint(len(consumed.sorted())) })
 			if err := errors.Join(err, one.leave()); err != nil {
 				return err
 			}
-			sort.Strings(wanted)
-			if err := checks.Equal(given.sorted(), wanted, "what the member is given"); err != nil {
+			sort.Strings(expected)
+			if err := checks.Equal(consumed.sorted(), expected, "consumed records"); err != nil {
 				return err
 			}
 			if err := checks.Equal(committed(group, topic, 3), from+40, "the sum of committed offsets"); err != nil {
@@ -308,22 +308,22 @@ func groupChecks() {
 			return errors.New("the group is not listed")
 		}
 		must(client.DeleteGroups(context.Background(), &kafka.DeleteGroupsRequest{GroupIDs: []string{group}}))
-		return checks.Until(func() bool { return !isListed(group) }, func() string { return "the group is gone" })
+		return checks.Until(func() bool { return !isListed(group) }, func() string { return "the group is deleted" })
 	})
-	checks.Check("rebalance", "members come and go while a producer writes, no record is missed", rebalance)
+	checks.Check("rebalance", "no record is missed while members join and leave during produce", rebalance)
 }
 
 func rebalance() error {
 	topic, group, count := createTopic("rebalance", 6), checks.Fresh("kafka-go-rebalance"), 1500
-	given := &seen{values: map[string]bool{}}
-	members := []*member{join(group, topic, given)}
+	consumed := &seen{values: map[string]bool{}}
+	members := []*member{join(group, topic, consumed)}
 	for index := 0; index < count; index += 50 {
 		if err := produce(topic, messagesOf(checks.Numbered(50, index)), nil); err != nil {
 			return err
 		}
 		time.Sleep(50 * time.Millisecond)
 		if index == 400 || index == 1000 {
-			members = append(members, join(group, topic, given))
+			members = append(members, join(group, topic, consumed))
 		}
 		if index == 700 {
 			if err := members[0].leave(); err != nil {
@@ -331,7 +331,7 @@ func rebalance() error {
 			}
 		}
 	}
-	size := func() int { return len(given.sorted()) }
+	size := func() int { return len(consumed.sorted()) }
 	err := checks.Until(func() bool { return size() == count }, func() string { return fmt.Sprintf("%d of %d records", size(), count) })
 	for _, one := range members[1:] {
 		err = errors.Join(err, one.leave())
@@ -341,12 +341,12 @@ func rebalance() error {
 
 func adminChecks() {
 	background := context.Background()
-	checks.Check("admin", "topics: create, refuse a second, grow, reassign to the same replicas, delete", func() error {
+	checks.Check("admin", "topics: create, reject a duplicate, add partitions, reassign to the same replicas, delete", func() error {
 		topic := createTopic("admin", 2)
 		config := kafka.TopicConfig{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}
 		again := must(client.CreateTopics(background, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{config}}))
 		if !errors.Is(again.Errors[topic], kafka.TopicAlreadyExists) {
-			return fmt.Errorf("created again: %v", again.Errors[topic])
+			return fmt.Errorf("the duplicate topic was not rejected as expected: %v", again.Errors[topic])
 		}
 		more := []kafka.TopicPartitionsConfig{{Name: topic, Count: 5}}
 		if grown := must(client.CreatePartitions(background, &kafka.CreatePartitionsRequest{Topics: more})); grown.Errors[topic] != nil {
@@ -366,7 +366,7 @@ func adminChecks() {
 		deleted := must(client.DeleteTopics(background, &kafka.DeleteTopicsRequest{Topics: []string{topic}}))
 		return deleted.Errors[topic]
 	})
-	checks.Check("admin", "settings: describe and alter", func() error {
+	checks.Check("admin", "configs: describe and alter", func() error {
 		topic := createTopic("config", 1, kafka.ConfigEntry{ConfigName: "retention.ms", ConfigValue: "123456"})
 		resource := kafka.DescribeConfigRequestResource{
 			ResourceType: kafka.ResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"retention.ms"},

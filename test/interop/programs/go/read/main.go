@@ -19,7 +19,7 @@ func must[Value any](value Value, err error) Value {
 	return value
 }
 
-// Returns a function that gives the next value.
+// open returns a function that reads the next value.
 func open(client, address, topic string) func() []byte {
 	switch client {
 	case "sarama":

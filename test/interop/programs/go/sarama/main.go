@@ -1,4 +1,4 @@
-// sarama against a broker.
+// Runs the sarama checks against a broker.
 package main
 
 import (
@@ -58,7 +58,7 @@ func createTopic(name string, partitions int32, configs map[string]*string) (str
 			}
 		}
 		return true
-	}, func() string { return "every partition is served" })
+	}, func() string { return "every partition has a leader" })
 }
 
 func produce(messages []*sarama.ProducerMessage, change func(*sarama.Config)) error {
@@ -108,8 +108,8 @@ func readAll(topic string, count int) ([]*sarama.ConsumerMessage, error) {
 	return messages, nil
 }
 
-func holdsInOrder(topic string, wanted []string) error {
-	read, err := readAll(topic, len(wanted))
+func expectValues(topic string, expected []string) error {
+	read, err := readAll(topic, len(expected))
 	if err != nil {
 		return err
 	}
@@ -117,11 +117,11 @@ func holdsInOrder(topic string, wanted []string) error {
 	for index, message := range read {
 		found[index] = string(message.Value)
 	}
-	return checks.Equal(found, wanted, "what is read")
+	return checks.Equal(found, expected, "consumed records")
 }
 
 func produceChecks() {
-	checks.Check("produce", "keys and values of all shapes, acks all", func() error {
+	checks.Check("produce", "edge-case keys and values with acks=all", func() error {
 		topic, err := createTopic("shapes", 1, nil)
 		if err != nil {
 			return err
@@ -145,11 +145,11 @@ func produceChecks() {
 		for _, message := range read {
 			found = append(found, message.Key == nil, string(message.Key), message.Value == nil, string(message.Value), message.Offset)
 		}
-		wanted := []any{
+		expected := []any{
 			false, "plain", false, "value", 0, true, "", false, "without a key", 1, false, "tombstone", true, "", 2,
 			false, "", false, "", 3, false, "large", false, large, 4,
 		}
-		return checks.Equal(found, wanted, "what is read")
+		return checks.Equal(found, expected, "consumed records")
 	})
 	for name, acks := range map[string]sarama.RequiredAcks{"1": sarama.WaitForLocal, "0": sarama.NoResponse} {
 		checks.Check("produce", "acks "+name, func() error {
@@ -161,10 +161,10 @@ func produceChecks() {
 			if err := produce(numberedMessages(topic, checks.Numbered(1000, 0)), change); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, checks.Numbered(1000, 0))
+			return expectValues(topic, checks.Numbered(1000, 0))
 		})
 	}
-	checks.Check("headers", "several, of one name, empty and binary", func() error {
+	checks.Check("headers", "multiple, duplicate, empty and binary headers", func() error {
 		topic, err := createTopic("headers", 1, nil)
 		if err != nil {
 			return err
@@ -199,18 +199,18 @@ func codecAndTimeChecks() {
 			if err != nil {
 				return err
 			}
-			wanted := checks.Numbered(5000, 0)
-			for index := range wanted {
-				wanted[index] = strings.Repeat(wanted[index], 20)
+			expected := checks.Numbered(5000, 0)
+			for index := range expected {
+				expected[index] = strings.Repeat(expected[index], 20)
 			}
 			change := func(config *sarama.Config) { config.Producer.Compression = codecs[name] }
-			if err := produce(numberedMessages(topic, wanted), change); err != nil {
+			if err := produce(numberedMessages(topic, expected), change); err != nil {
 				return err
 			}
-			return holdsInOrder(topic, wanted)
+			return expectValues(topic, expected)
 		})
 	}
-	checks.Check("idempotent", "20,000 records, each once and in order", func() error {
+	checks.Check("idempotent", "20,000 records are stored exactly once and in order", func() error {
 		topic, err := createTopic("idempotent", 1, nil)
 		if err != nil {
 			return err
@@ -223,9 +223,9 @@ func codecAndTimeChecks() {
 		if err := produce(numberedMessages(topic, checks.Numbered(20_000, 0)), change); err != nil {
 			return err
 		}
-		return holdsInOrder(topic, checks.Numbered(20_000, 0))
+		return expectValues(topic, checks.Numbered(20_000, 0))
 	})
-	checks.Check("offsets by time", "the first offset at or after a time; none after the last; start, end", func() error {
+	checks.Check("offsets by time", "by timestamp, earliest and latest; none after the last record", func() error {
 		topic, err := createTopic("times", 1, nil)
 		if err != nil {
 			return err
@@ -248,7 +248,7 @@ func codecAndTimeChecks() {
 	})
 }
 
-// member reads as a member of a group until it is told to leave.
+// member consumes in a group until leave is called.
 type member struct {
 	take  func(*sarama.ConsumerMessage)
 	group sarama.ConsumerGroup
@@ -287,7 +287,7 @@ func (m *member) leave() error {
 	return <-m.ended
 }
 
-// seen collects what members are given.
+// seen collects the values that members consume.
 type seen struct {
 	lock   sync.Mutex
 	values map[string]bool
@@ -321,25 +321,25 @@ func committed(group string) (sum int64) {
 }
 
 func groupChecks() {
-	checks.Check("group", "commits are kept, the next member goes on after them", func() error {
+	checks.Check("group", "a new member resumes from the committed offsets", func() error {
 		topic, err := createTopic("group", 3, nil)
 		if err != nil {
 			return err
 		}
 		group := checks.Fresh("sarama-group")
 		for _, from := range []int{0, 40} {
-			wanted := checks.Numbered(40, from)
-			if err := produce(numberedMessages(topic, wanted), nil); err != nil {
+			expected := checks.Numbered(40, from)
+			if err := produce(numberedMessages(topic, expected), nil); err != nil {
 				return err
 			}
-			given := &seen{values: map[string]bool{}}
-			one := join(group, topic, sarama.NewBalanceStrategyRange(), given.take)
-			err := checks.Until(func() bool { return len(given.sorted()) >= 40 }, func() string { return fmt.Sprint(len(given.sorted())) })
+			consumed := &seen{values: map[string]bool{}}
+			one := join(group, topic, sarama.NewBalanceStrategyRange(), consumed.take)
+			err := checks.Until(func() bool { return len(consumed.sorted()) >= 40 }, func() string { return fmt.Sprint(len(consumed.sorted())) })
 			if err := errors.Join(err, one.leave()); err != nil {
 				return err
 			}
-			sort.Strings(wanted)
-			if err := checks.Equal(given.sorted(), wanted, "what the member is given"); err != nil {
+			sort.Strings(expected)
+			if err := checks.Equal(consumed.sorted(), expected, "consumed records"); err != nil {
 				return err
 			}
 			if err := checks.Equal(committed(group), from+40, "the sum of committed offsets"); err != nil {
@@ -357,7 +357,7 @@ func groupChecks() {
 	})
 	strategies := map[string]sarama.BalanceStrategy{"range": sarama.NewBalanceStrategyRange(), "sticky": sarama.NewBalanceStrategySticky()}
 	for name, strategy := range strategies {
-		checks.Check("rebalance", name+": members come and go while a producer writes, no record is missed", func() error {
+		checks.Check("rebalance", name+": no record is missed while members join and leave during produce", func() error {
 			return rebalance(strategy)
 		})
 	}
@@ -369,8 +369,8 @@ func rebalance(strategy sarama.BalanceStrategy) error {
 		return err
 	}
 	group, count := checks.Fresh("sarama-rebalance"), 1500
-	given := &seen{values: map[string]bool{}}
-	members := []*member{join(group, topic, strategy, given.take)}
+	consumed := &seen{values: map[string]bool{}}
+	members := []*member{join(group, topic, strategy, consumed.take)}
 	producer := must(sarama.NewSyncProducer([]string{broker}, newConfig()))
 	for index := 0; index < count; index += 10 {
 		if err := producer.SendMessages(numberedMessages(topic, checks.Numbered(10, index))); err != nil {
@@ -378,7 +378,7 @@ func rebalance(strategy sarama.BalanceStrategy) error {
 		}
 		time.Sleep(20 * time.Millisecond)
 		if index == 400 || index == 1000 {
-			members = append(members, join(group, topic, strategy, given.take))
+			members = append(members, join(group, topic, strategy, consumed.take))
 		}
 		if index == 700 {
 			if err := members[0].leave(); err != nil {
@@ -388,7 +388,7 @@ func rebalance(strategy sarama.BalanceStrategy) error {
 	}
 	err = producer.Close()
 	if err == nil {
-		size := func() int { return len(given.sorted()) }
+		size := func() int { return len(consumed.sorted()) }
 		err = checks.Until(func() bool { return size() == count }, func() string { return fmt.Sprintf("%d of %d records", size(), count) })
 	}
 	for _, one := range members[1:] {
@@ -401,14 +401,14 @@ func rebalance(strategy sarama.BalanceStrategy) error {
 }
 
 func adminChecks() {
-	checks.Check("admin", "topics: create, refuse a second, list, grow, delete", func() error {
+	checks.Check("admin", "topics: create, reject a duplicate, list, add partitions, delete", func() error {
 		topic, err := createTopic("admin", 2, nil)
 		if err != nil {
 			return err
 		}
 		again := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false)
 		if !errors.Is(again, sarama.ErrTopicAlreadyExists) {
-			return fmt.Errorf("created again: %v", again)
+			return fmt.Errorf("the duplicate topic was not rejected as expected: %v", again)
 		}
 		if err := admin.CreatePartitions(topic, 5, nil, false); err != nil {
 			return err
@@ -423,9 +423,9 @@ func adminChecks() {
 		return checks.Until(func() bool {
 			_, isThere := must(admin.ListTopics())[topic]
 			return !isThere
-		}, func() string { return "the topic is gone" })
+		}, func() string { return "the topic is deleted" })
 	})
-	checks.Check("admin", "settings: describe and alter", func() error {
+	checks.Check("admin", "configs: describe and alter", func() error {
 		value, changed := "123456", "654321"
 		topic, err := createTopic("config", 1, map[string]*string{"retention.ms": &value})
 		if err != nil {
@@ -444,7 +444,7 @@ func adminChecks() {
 		}
 		return checks.Until(func() bool { return read() == changed }, read)
 	})
-	checks.Check("admin", "reassign partitions to the replicas that they have, and to others", func() error {
+	checks.Check("admin", "reassign partitions to their current replicas and to other replicas", func() error {
 		topic, err := createTopic("reassign", 2, nil)
 		if err != nil {
 			return err
@@ -457,10 +457,10 @@ func adminChecks() {
 			return err
 		}
 		if admin.AlterPartitionReassignments(topic, [][]int32{{controller + 77}}) == nil {
-			return errors.New("a broker that is not there is accepted")
+			return errors.New("an unknown broker was accepted")
 		}
 		moving, err := admin.ListPartitionReassignments(topic, []int32{0, 1})
-		// In a cluster they do move.
+		// In a cluster, the replicas actually move.
 		for end := time.Now().Add(checks.WaitMax); checks.Nodes() > 1 && len(moving[topic]) > 0 && time.Now().Before(end); {
 			time.Sleep(100 * time.Millisecond)
 			moving, err = admin.ListPartitionReassignments(topic, []int32{0, 1})
@@ -485,7 +485,7 @@ func adminChecks() {
 		if err != nil {
 			return err
 		}
-		return checks.Equal([]any{must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, checks.Nodes()}, "start, brokers")
+		return checks.Equal([]any{must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, checks.Nodes()}, "log start offset, brokers")
 	})
 }
 

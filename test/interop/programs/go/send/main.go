@@ -1,4 +1,4 @@
-// Sends the lines of its input as a user: send CLIENT HOST:PORT TOPIC USER PASSWORD. Fails as the client does.
+// Produces each line of stdin: send CLIENT HOST:PORT TOPIC USER PASSWORD. Fails on a client error.
 package main
 
 import (
@@ -43,7 +43,7 @@ func withSarama(address, topic, user, password string, values []string) error {
 
 func withFranz(address, topic, user, password string, values []string) error {
 	options := append(franzSecurity(user, password), kgo.SeedBrokers(address))
-	// It compresses by default, and a quota counts the bytes that are sent.
+	// franz-go compresses by default, but quotas count the bytes on the wire.
 	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression())
 	client, err := kgo.NewClient(append(options, uncompressed, kgo.ProducerBatchMaxBytes(50_000))...)
 	if err != nil {
@@ -60,7 +60,7 @@ func withFranz(address, topic, user, password string, values []string) error {
 func withKafkaGo(address, topic, user, password string, values []string) error {
 	transport := &kafka.Transport{SASL: kafkaGoMechanism(user, password), TLS: tlsConfig()}
 	writer := &kafka.Writer{Addr: kafka.TCP(address), Topic: topic, Transport: transport, BatchSize: batch}
-	// By default it waits for no answer.
+	// kafka-go does not wait for acknowledgements by default.
 	writer.RequiredAcks = kafka.RequireAll
 	defer writer.Close()
 	var messages []kafka.Message

@@ -1,4 +1,4 @@
-// How each client signs in and encrypts, as the environment says.
+// SASL and TLS options for each client, configured through environment variables.
 package main
 
 import (
@@ -29,7 +29,7 @@ func mechanism() string {
 	return "PLAIN"
 }
 
-// Nil: no TLS.
+// tlsConfig returns nil if TLS is disabled.
 func tlsConfig() *tls.Config {
 	ca, identity := os.Getenv("SEND_CA"), os.Getenv("SEND_IDENTITY")
 	if ca == "" {
@@ -43,15 +43,15 @@ func tlsConfig() *tls.Config {
 	return config
 }
 
-// Sarama leaves SCRAM to its user.
+// saramaScram implements SCRAM, which sarama leaves to the application.
 type saramaScram struct{ *scram.ClientConversation }
 
-func (client *saramaScram) Begin(user, password, actsFor string) error {
+func (client *saramaScram) Begin(user, password, authzID string) error {
 	hash := scram.SHA256
 	if mechanism() == "SCRAM-SHA-512" {
 		hash = scram.SHA512
 	}
-	client.ClientConversation = must(hash.NewClient(user, password, actsFor)).NewConversation()
+	client.ClientConversation = must(hash.NewClient(user, password, authzID)).NewConversation()
 	return nil
 }
 

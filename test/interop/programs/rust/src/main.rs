@@ -1,4 +1,4 @@
-//! rskafka against a broker: rskafka-checks HOST:PORT. Prints the lines that test/clients/checks.mjs describes.
+//! Runs the rskafka checks: rskafka-checks HOST:PORT. See test/clients/checks.mjs for the output format.
 
 use std::{collections::BTreeMap, error::Error, process::ExitCode, sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ const WAIT: Duration = Duration::from_secs(40);
 async fn check(capability: &str, what: &str, run: impl Future<Output = Outcome>) {
     let outcome = match tokio::time::timeout(WAIT, run).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(format!("not done after {WAIT:?}").into()),
+        Err(_) => Err(format!("timed out after {WAIT:?}").into()),
     };
     match outcome {
         Ok(()) => println!("ok {capability}: {what}"),
@@ -36,15 +36,15 @@ async fn check(capability: &str, what: &str, run: impl Future<Output = Outcome>)
     }
 }
 
-fn equal<T: PartialEq + std::fmt::Debug>(found: T, wanted: T, what: &str) -> Outcome {
-    if found == wanted {
+fn equal<T: PartialEq + std::fmt::Debug>(found: T, expected: T, what: &str) -> Outcome {
+    if found == expected {
         return Ok(());
     }
     let short = |value: T| format!("{value:?}").chars().take(200).collect::<String>();
-    Err(format!("{what} is {}, not {}", short(found), short(wanted)).into())
+    Err(format!("{what}: expected {}, got {}", short(expected), short(found)).into())
 }
 
-/// A name that no run before has used.
+/// Returns a name that is unique across runs.
 fn fresh(name: &str) -> String {
     format!("rskafka-{name}-{:x}", Utc::now().timestamp_micros())
 }
@@ -74,9 +74,9 @@ fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> Record {
     }
 }
 
-/// Kafka keeps whole milliseconds.
+/// The current time, truncated to the millisecond precision that Kafka stores.
 fn now() -> DateTime<Utc> {
-    DateTime::from_timestamp_millis(Utc::now().timestamp_millis()).expect("a time of today")
+    DateTime::from_timestamp_millis(Utc::now().timestamp_millis()).expect("a valid timestamp")
 }
 
 fn numbered(count: usize) -> Vec<Record> {
@@ -97,17 +97,17 @@ async fn read_all(
     Ok(read)
 }
 
-async fn holds(partition: &PartitionClient, wanted: Vec<Record>) -> Outcome {
-    let read = read_all(partition, wanted.len()).await?;
+async fn expect_records(partition: &PartitionClient, expected: Vec<Record>) -> Outcome {
+    let read = read_all(partition, expected.len()).await?;
     equal(
         read.iter().map(|one| one.offset).collect(),
-        (0..wanted.len() as i64).collect::<Vec<_>>(),
+        (0..expected.len() as i64).collect::<Vec<_>>(),
         "offsets",
     )?;
     equal(
         read.into_iter().map(|one| one.record).collect(),
-        wanted,
-        "what is read",
+        expected,
+        "consumed records",
     )
 }
 
@@ -125,7 +125,7 @@ async fn shapes(client: &Client) -> Outcome {
     partition
         .produce(records.clone(), Compression::NoCompression)
         .await?;
-    holds(&partition, records).await
+    expect_records(&partition, records).await
 }
 
 async fn headers(client: &Client) -> Outcome {
@@ -139,14 +139,14 @@ async fn headers(client: &Client) -> Outcome {
     partition
         .produce(vec![with_headers.clone()], Compression::NoCompression)
         .await?;
-    holds(&partition, vec![with_headers]).await
+    expect_records(&partition, vec![with_headers]).await
 }
 
 async fn codec(client: &Client, name: &str, compression: Compression) -> Outcome {
     let partition = create_topic(client, &format!("codec-{name}")).await?;
     let records = numbered(2_000);
     partition.produce(records.clone(), compression).await?;
-    holds(&partition, records).await
+    expect_records(&partition, records).await
 }
 
 async fn times(client: &Client) -> Outcome {
@@ -184,7 +184,7 @@ async fn administration(client: &Client) -> Outcome {
     equal(
         partition.get_offset(OffsetAt::Earliest).await?,
         4,
-        "the start",
+        "log start offset",
     )?;
     let is_listed = async || {
         Ok::<_, rskafka::client::error::Error>(
@@ -206,7 +206,7 @@ async fn administration(client: &Client) -> Outcome {
     Ok(())
 }
 
-/// Prints at least so many values of partition 0, from its start.
+/// Prints at least `count` values from the start of partition 0.
 async fn print_values(client: &Client, topic: &str, count: &str) -> Result<(), Box<dyn Error>> {
     let partition = client.partition_client(topic, 0, UnknownTopicHandling::Retry).await?;
     let (mut next, mut left) = (0, count.parse::<i64>()?);
@@ -230,13 +230,13 @@ async fn main() -> ExitCode {
     let client = ClientBuilder::new(vec![address])
         .build()
         .await
-        .expect("the broker answers");
+        .expect("failed to connect to the broker");
     if let (Some(topic), Some(count)) = (std::env::args().nth(2), std::env::args().nth(3)) {
-        print_values(&client, &topic, &count).await.expect("the topic is read");
+        print_values(&client, &topic, &count).await.expect("failed to read the topic");
         return ExitCode::SUCCESS;
     }
-    check("produce", "keys and values of all shapes", shapes(&client)).await;
-    check("headers", "several, empty and binary", headers(&client)).await;
+    check("produce", "edge-case keys and values", shapes(&client)).await;
+    check("headers", "multiple, empty and binary headers", headers(&client)).await;
     let codecs = [
         ("none", Compression::NoCompression),
         ("gzip", Compression::Gzip),
@@ -250,7 +250,7 @@ async fn main() -> ExitCode {
     println!("none idempotent: each record once: rskafka has no idempotent producer");
     check(
         "offsets by time",
-        "the first offset at or after a time; start, end",
+        "by timestamp, earliest and latest",
         times(&client),
     )
     .await;
