@@ -75,7 +75,7 @@ export async function openStorage(
     createRemoteLog: tier?.createRemoteLog,
     ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
   };
-  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree: lsmStore, log, ...replicated });
+  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, lsm: lsmStore, log, ...replicated });
   let topics: TopicRegistry | null = null;
   try {
     await store.openLsmStore();
@@ -97,11 +97,11 @@ export async function openStorage(
       hasBucket: tier !== undefined,
     };
     const nodes = member === null ? null : new NodeRegistry({ member, metadata });
-    const table = new TopicTable(member?.founders[0]?.id);
+    const table = new TopicTable(member?.initialVoters[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
     const parts = { ...node, ...errorHook, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
     const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator(parts)];
-    const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
+    const controller = new TopicController({ metadata, local, changes, isStandalone: member === null });
     topics = new TopicRegistry({ ...parts, local, changes, controller });
     if (member !== null) repairFromPeers({ member, store, lsmStore, metadata, local });
     const tables = new MetadataTables({ table, producerIds, security, nodes, brokerConfigs, ...errorHook });

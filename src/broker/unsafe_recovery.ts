@@ -66,7 +66,7 @@ export async function recoverUnsafely(
   const settings = { ...given, nodeId: directory.nodeId };
   const node: ClusterNode = {
     directory,
-    founders: directory.founders,
+    initialVoters: directory.founders,
     peers: NO_PEERS,
     isRecovering: true,
     begin: () => {},

@@ -32,7 +32,7 @@ export class ClusterMember {
   /** Called when a corrupt replica can be rebuilt, with `<topic id>-<partition>`. See `RaftDriver.markCorrupt`. */
   onRebuild: (group: string) => void = () => {};
   readonly node: NodeId;
-  readonly founders: readonly InitialVoter[];
+  readonly initialVoters: readonly InitialVoter[];
   readonly view: ClusterView;
   readonly clusterClock: ClusterClock;
   readonly peers: Peers;
@@ -47,15 +47,15 @@ export class ClusterMember {
 
   constructor(cluster: ClusterNode, votes: VoteStore, options: ClusterMemberOptions) {
     const { clock } = options;
-    const { directory, founders, peers } = cluster;
+    const { directory, initialVoters, peers } = cluster;
     this.#cluster = cluster;
     this.#votes = votes;
     this.#clock = clock;
     this.node = directory.nodeId;
-    this.founders = founders;
-    this.#nodes = founders.map(({ id }) => id);
+    this.initialVoters = initialVoters;
+    this.#nodes = initialVoters.map(({ id }) => id);
     this.peers = peers;
-    const others = founders.filter(({ id }) => id !== this.node);
+    const others = initialVoters.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.

@@ -64,7 +64,7 @@ export function buildInternalBatch<R>(
 function tooLarge(logName: string, size: number, limit: number, unit: string): SentinelError {
   const detail = `Rejected a write to ${logName}: it needs at least ${size} ${unit} in one batch, and the limit is ` +
     `${limit}. Split the request into smaller ones`;
-  return new SentinelError("too_large", detail, { facts: { limit } });
+  return new SentinelError("too_large", detail, { details: { limit } });
 }
 
 function unloadable(logName: string, reason: string): SentinelError {

@@ -300,7 +300,7 @@ export class LocalReplica implements Replica, LogListener {
     return this.#policy.leaderMessages ?? 0;
   }
 
-  get handicap(): "disk_full" | "no_voter" | null {
+  get quorumProblem(): "disk_full" | "no_voter" | null {
     return this.#log.isFull ? "disk_full" : this.#policy.isVoter === false ? "no_voter" : null;
   }
 
@@ -492,5 +492,5 @@ function partialAppendError(
   const stored = truncationOffset - first;
   const detail = `Only the first ${stored} of ${endOffset - first} records were stored, at offset ${first}. ` +
     `The rest failed: ${error.message}`;
-  return new SentinelError(error.code, detail, { facts: { first, stored }, cause: error });
+  return new SentinelError(error.code, detail, { details: { first, stored }, cause: error });
 }

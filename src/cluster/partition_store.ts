@@ -53,7 +53,7 @@ export interface PartitionStoreOptions {
   readonly path: string;
   readonly flushIntervalMs: number;
   readonly random: Random;
-  readonly tree: SharedLsmStore;
+  readonly lsm: SharedLsmStore;
   readonly state: NodeState;
   /** Null on a single-node broker. */
   readonly member: ClusterMember | null;
@@ -114,18 +114,18 @@ export class PartitionStore {
 
   constructor(options: PartitionStoreOptions) {
     this.#options = options;
-    this.#lsmPartitions = new LsmPartitions(options.tree, options.clock);
+    this.#lsmPartitions = new LsmPartitions(options.lsm, options.clock);
   }
 
   /** Opens the LSM store if there is one. All its partitions share one WAL, so a truncation makes them all suspect. */
   async openLsmStore(): Promise<void> {
-    const { tree, state, member } = this.#options;
+    const { lsm, state, member } = this.#options;
     const onSuspectedLoss = async (): Promise<void> => {
       const others = (await this.#directories()).map(({ topicId, partition }) => partitionName(topicId, partition));
       const inDirectories = new Set([METADATA_GROUP, ...others]);
       await markSuspect(state, state.rows().map(({ group }) => group).filter((group) => !inDirectories.has(group)));
     };
-    await tree.openExisting(member === null ? undefined : { onSuspectedLoss });
+    await lsm.openExisting(member === null ? undefined : { onSuspectedLoss });
   }
 
   /**
@@ -147,9 +147,9 @@ export class PartitionStore {
    * `closeReplicas` must close every log in the store. `onStep` may throw to abort.
    */
   async salvageLsmStore(closeReplicas: () => Promise<void>, onStep: () => void): Promise<void> {
-    const { tree, state, log } = this.#options;
+    const { lsm, state, log } = this.#options;
     log?.("warn", "The LSM store has a corrupt table. Its replicas are offline while the intact ones are copied");
-    await tree.salvage(async (from, to) => {
+    await lsm.salvage(async (from, to) => {
       await closeReplicas();
       for (const { group } of state.rows()) {
         const dash = group.lastIndexOf("-");
@@ -161,8 +161,8 @@ export class PartitionStore {
 
   /** A single broker leaves a corrupt store where it is: no peer has its partitions. */
   async #replaceCorruptLsmStore(): Promise<void> {
-    const { tree, member } = this.#options;
-    if (member !== null && !member.isRecovering) await tree.replaceIfCorrupt((directory) => this.#clearPath(directory));
+    const { lsm, member } = this.#options;
+    if (member !== null && !member.isRecovering) await lsm.replaceIfCorrupt((directory) => this.#clearPath(directory));
   }
 
   /**
@@ -226,14 +226,14 @@ export class PartitionStore {
    * corrupt first, so that a crash at any step cannot leave a partial log that looks intact.
    */
   async rebuild(key: PartitionKey): Promise<void> {
-    const { state, tree } = this.#options;
+    const { state, lsm } = this.#options;
     const group = partitionName(key.topicId, key.partition);
     await state.put(group, { ...state.get(group)!, integrity: "corrupt" });
     if (key.engine === "lsm") {
       await this.#replaceCorruptLsmStore();
       await this.removeFromLsmStore(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
         // A table that other partitions share is corrupt. The retry comes after the salvage.
-        if (isCorruption(thrown)) tree.onCorruption();
+        if (isCorruption(thrown)) lsm.onCorruption();
         throw thrown;
       });
     }
@@ -243,7 +243,8 @@ export class PartitionStore {
     const name = partitionName(key.topic, key.partition);
     this.#options.log?.(
       "warn",
-      `Rebuilding the replica of ${name} from the leader. Quarantined files are kept in ${this.#options.path}/*${STRAY_SUFFIX}`,
+      `Rebuilding the replica of ${name} from the leader. ` +
+        `Quarantined files are kept in ${this.#options.path}/*${STRAY_SUFFIX}`,
     );
   }
 
@@ -326,7 +327,7 @@ export class PartitionStore {
   ): Promise<void> {
     // A store that failed to open still holds the records. Reporting success would drop their replica state, and no
     // later startup would delete them.
-    const { failure } = this.#options.tree;
+    const { failure } = this.#options.lsm;
     if (engine === "lsm" && failure !== null) throw failure;
     await this.#lsmPartitions.remove(topicId, from, to);
   }
@@ -407,14 +408,17 @@ export class PartitionStore {
     // The log itself names the current replicas.
     const key = { ...METADATA_KEY, nodes: member === null ? null : [] };
     const location = this.#locate(key);
-    const founders = member?.founders.map(({ id }) => id) ?? [node];
+    const initialVoters = member?.initialVoters.map(({ id }) => id) ?? [node];
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
     if (isNew) {
       await removeRecursively(disk, location.directory);
       await createLog(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
-      await state.putRows([{ ...row, ...member?.hasJoined === true ? newReplica(random) : firstReplica(founders) }]);
+      await state.putRows([{
+        ...row,
+        ...member?.hasJoined === true ? newReplica(random) : firstReplica(initialVoters),
+      }]);
     }
     let log: PartitionLog;
     try {
@@ -426,7 +430,7 @@ export class PartitionStore {
       return new OfflineReplica(METADATA_TOPIC, 0, asSentinelError(thrown));
     }
     if (state.get(METADATA_GROUP) === null) {
-      state.adopt({ ...row, ...this.#onlyVoterIn(log, founders) ?? newReplica(random) });
+      state.adopt({ ...row, ...this.#onlyVoterIn(log, initialVoters) ?? newReplica(random) });
     }
     return this.#replicaOf(key, log, settings);
   }

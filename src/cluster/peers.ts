@@ -74,7 +74,7 @@ export interface ClusterNode {
    * The nodes that bootstrapped the cluster: the initial voters of the metadata log. On a node that joined later, the
    * cluster's nodes at that time, including itself.
    */
-  readonly founders: readonly InitialVoter[];
+  readonly initialVoters: readonly InitialVoter[];
   readonly peers: Peers;
   /** Set by `sentinel cluster recover`, which opens the directory without peers. */
   readonly isRecovering?: boolean;

@@ -688,7 +688,7 @@ class GroupMember implements CommitPolicy {
     if (!this.#wasLeading) return;
     this.#wasLeading = false;
     const detail = `This node lost leadership of ${this.#name}; pending writes may or may not have been committed`;
-    const error = new SentinelError("not_leader", detail, { facts: { outcome: "unknown" } });
+    const error = new SentinelError("not_leader", detail, { details: { outcome: "unknown" } });
     this.onLeadershipLost?.(error);
     this.#failWaiters(error);
   }

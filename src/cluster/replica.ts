@@ -154,7 +154,7 @@ export interface Replica {
    */
   readonly leaderMessages?: number;
   /** Why the replica cannot contribute to a quorum although its log is intact. Absent or null if it can. */
-  readonly handicap?: "disk_full" | "no_voter" | null;
+  readonly quorumProblem?: "disk_full" | "no_voter" | null;
   /**
    * Whether the replica may lack records that it acknowledged. Its vote does not count until a leader has repaired it.
    */
@@ -179,7 +179,7 @@ export interface Replica {
 export function notLeader({ topic, partition, leader }: Replica): SentinelError {
   const name = partitionName(topic, partition);
   if (leader === null) return new SentinelError("not_leader", `${name} currently has no leader`);
-  return new SentinelError("not_leader", `The leader of ${name} is node ${leader}`, { facts: { leader } });
+  return new SentinelError("not_leader", `The leader of ${name} is node ${leader}`, { details: { leader } });
 }
 
 /** The error for an offset that is outside the partition's log. */
@@ -187,7 +187,7 @@ export function outOfRange(replica: Replica, offset: Offset): SentinelError {
   const { topic, partition, startOffset, visibleHighWatermark: highWatermark } = replica;
   const detail = `Offset ${offset} is out of range for ${partitionName(topic, partition)}: ` +
     `the log start offset is ${startOffset} and the high watermark is ${highWatermark}`;
-  return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: highWatermark } });
+  return new SentinelError("offset_out_of_range", detail, { details: { earliest: startOffset, tail: highWatermark } });
 }
 
 /**

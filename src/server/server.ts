@@ -119,7 +119,7 @@ export async function startServer(
 }
 
 /** Applies the node ID, and by default advertises this node's own address from `--cluster`. */
-function settingsOfNode(settings: Settings, { directory: { nodeId }, founders }: FormedNode): Settings {
+function settingsOfNode(settings: Settings, { directory: { nodeId }, initialVoters: founders }: FormedNode): Settings {
   const peer = founders.find(({ id }) => id === nodeId)?.address;
   // A loopback IP is replaced by the bound address. The name localhost is kept: TLS clients verify the advertised host.
   const isLoopbackIp = peer !== undefined && peer.host !== "localhost" && isLoopbackHost(peer.host);
@@ -342,8 +342,8 @@ class ServerParts implements Server {
     return {
       broker: authenticator.anonymous,
       brokerFor: ({ authorization, certificateName, peer }) => {
-        const { notReadyError: doubt } = this.broker.securityStore;
-        if (doubt !== null) throw doubt;
+        const { notReadyError } = this.broker.securityStore;
+        if (notReadyError !== null) throw notReadyError;
         return authorization === null && certificateName !== null
           ? authenticator.byCertificate(certificateName, addressOfPeer(peer))
           : authenticator.byToken(bearerToken(authorization));
@@ -483,7 +483,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
       `Truncated ${report.truncatedBytes} bytes of incomplete or corrupt record batches at the end of the logs`,
     );
   }
-  for (const name of report.setAside) {
+  for (const name of report.strayDirectories) {
     hooks.log("warn", strayDirectoryMessage(name));
   }
   for (const error of report.offline) hooks.log("error", `A replica is offline. ${error.message}`);

@@ -86,7 +86,7 @@ export class TestCluster implements AsyncDisposable {
     const found = await openDataDirectory(disk, platform.random, this.#settings.data, node);
     const cluster: ClusterNode = {
       directory: { ...found, clusterId: CLUSTER_ID, ...(node > this.#nodes.length ? { hasJoined: true } : {}) },
-      founders: this.#initialVoters,
+      initialVoters: this.#initialVoters,
       peers: this.peers.of(node),
       begin: (events) => this.peers.connect(node, events),
       setNodes: () => {},

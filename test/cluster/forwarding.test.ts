@@ -171,8 +171,8 @@ test("forwarding: creating an identical topic is not a conflict on a node with s
   const late = cluster.brokers.find((broker) => broker !== controller)!;
   const [from, to] = [controller, late].map((broker) => broker.describeCluster().nodes[0]!.id);
   // Another client creates the topic first, and the metadata record is lost on its way to this node.
-  const createTopic = late.createTopic.bind(late);
-  late.createTopic = async (name, options) => {
+  const createTopic = late.routed.createTopic.bind(late.routed);
+  late.routed.createTopic = async (name, options) => {
     cluster.peers.cut(from!, to!);
     const creating = controller.createTopic(name, options);
     await cluster.until(() => controller.describeTopic(name) !== null);

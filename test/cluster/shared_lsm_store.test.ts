@@ -21,7 +21,7 @@ const lsmOn = (disk: FaultyDisk, id = directoryId): SharedLsmStore =>
 
 async function newDisk(): Promise<FaultyDisk> {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   await disk.syncDirectory("/");
   return disk;
 }

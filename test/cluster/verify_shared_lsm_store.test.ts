@@ -18,7 +18,7 @@ const LSM_PATH = "/data/tree";
 
 async function withLsmStore(): Promise<{ readonly disk: FaultyDisk; readonly lsm: SharedLsmStore }> {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   await disk.syncDirectory("/");
   await storeIdentity(disk, "/data", { clusterId: DIRECTORY_ID, nodeId: 1, directoryId: DIRECTORY_ID });
   const lsm = new SharedLsmStore({ disk, clock: new ManualClock(), path: "/data", directoryId: DIRECTORY_ID });
@@ -42,7 +42,7 @@ async function verify(disk: FaultyDisk): Promise<{ readonly damaged: number; rea
 
 test("verifySharedLsmStore returns null without a store and rejects a store in use", async () => {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   assert.equal(await verifySharedLsmStore(disk, "/data", { onFinding: () => {} }), null);
   const opened = await withLsmStore();
   await assert.rejects(
@@ -75,7 +75,7 @@ test("verifySharedLsmStore reports a torn WAL tail as a note, and an earlier bad
   image.put(path, Uint8Array.from([...intact, 1, 2, 3]));
   const torn = await verify(image);
   assert.equal(torn.damaged, 0);
-  assert.match(torn.found.at(-1)!.detail, /the next start cuts it/);
+  assert.match(torn.found.at(-1)!.detail, /the next startup truncates this unsynced tail/);
   const broken = intact.slice();
   broken[10]! ^= 1;
   image.put(path, broken);

@@ -114,7 +114,7 @@ for (const engine of ENGINES) {
     assert.deepEqual(lags.map(({ end, lag }) => [end, lag]), [[2, 0]]);
     await assert.rejects(cluster.fetch({ offset: 100 }), {
       code: "offset_out_of_range",
-      facts: { earliest: 0, tail: 2 },
+      details: { earliest: 0, tail: 2 },
     });
   });
 
@@ -160,10 +160,10 @@ for (const engine of ENGINES) {
     await cluster.produce("a");
     await cluster.restartLeader();
     for (const expectedOffset of [0, 100]) {
-      await assert.rejects(cluster.produce("x", { expectedOffset }), { code: "offset_mismatch", facts: { tail: 1 } });
+      await assert.rejects(cluster.produce("x", { expectedOffset }), { code: "offset_mismatch", details: { tail: 1 } });
     }
     const offset = await cluster.produce("b", { expectedOffset: 1 });
-    await assert.rejects(cluster.produce("x", { expectedOffset: 1 }), { facts: { tail: offset + 1 } });
+    await assert.rejects(cluster.produce("x", { expectedOffset: 1 }), { details: { tail: offset + 1 } });
     assert.deepEqual(valuesOf(await cluster.fetch({})), ["a", "b"]);
   });
 

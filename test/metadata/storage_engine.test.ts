@@ -38,7 +38,7 @@ test("storage.engine=lsm: a topic reports its engine, has no directory, and surv
   await broker.close();
   for (const after of [disk, lost]) {
     await using reopened = await openBroker(LOG, after);
-    assert.deepEqual([reopened.report.setAside, reopened.report.offline], [[], []]);
+    assert.deepEqual([reopened.report.strayDirectories, reopened.report.offline], [[], []]);
     assert.equal(engineOf(reopened.broker, "orders"), "lsm");
     assert.deepEqual(await values(reopened.broker, "orders", 1), ["a1", "b1"]);
     assert.equal(await produce(reopened.broker, "orders", "c0", 0), 2);
@@ -107,7 +107,7 @@ test("LSM startup removes the data of deleted and never committed topics", async
   assert.ok(images.length > 10);
   for (const image of images) {
     const reopened = await openBroker(LOG, image);
-    assert.deepEqual([reopened.report.setAside, reopened.report.offline], [[], []]);
+    assert.deepEqual([reopened.report.strayDirectories, reopened.report.offline], [[], []]);
     const known = reopened.broker.topicNames().map((name) => reopened.broker.describeTopic(name)!.topicId).sort();
     await reopened.broker.close();
     assert.ok(known.every((id) => id === deletedId || id === late));
@@ -152,7 +152,7 @@ test("LSM startup retains and reports the data of a topic id that is not in the 
   }
   for (let start = 0; start < 2; start++) {
     await using reopened = await openBroker(LOG, disk);
-    assert.deepEqual(reopened.report.setAside, [`tree/${topicId}-0`]);
+    assert.deepEqual(reopened.report.strayDirectories, [`tree/${topicId}-0`]);
     assert.deepEqual(reopened.broker.topicNames(), ["orders"]);
   }
 });
@@ -268,7 +268,7 @@ test("LSM topics support adding partitions and deleting records", async () => {
     assert.equal(await broker.deleteRecordsBefore("orders", 0, 2), 2);
   }
   await using reopened = await openBroker(LOG, disk);
-  assert.deepEqual(reopened.report.setAside, []);
+  assert.deepEqual(reopened.report.strayDirectories, []);
   assert.deepEqual(await values(reopened.broker, "orders", 0), ["c"]);
   assert.deepEqual(await values(reopened.broker, "orders", 2), ["d"]);
 });

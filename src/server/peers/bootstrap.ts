@@ -106,8 +106,8 @@ class Bootstrap {
     this.#addresses = cluster.map(peerAddressOf);
     this.#hooks = hooks;
     const runId = randomUuid((into) => platform.random.fill(into));
-    const { directoryId, identity, standalone: alone } = directory;
-    const known = identity ?? alone;
+    const { directoryId, identity, standalone } = directory;
+    const known = identity ?? standalone;
     const founding = known === undefined ? null : bootstrapInfoOf(known);
     this.#me = { directoryId, runId, list: cluster.map(formatAddress).join(","), founding };
   }
@@ -126,11 +126,11 @@ class Bootstrap {
         this.#pool === null ? { reason: "the node is not in a cluster yet" } : this.#pool.accept(hello, stream),
     });
     try {
-      const { lock, path, isNew, identity: known, standalone: alone } = this.#directory;
+      const { lock, path, isNew, identity: known, standalone } = this.#directory;
       if (known !== null) await this.#verifyClusterId();
       const identity = known ?? await this.#discover();
       const { founders, clusterId, nodeId, directoryId } = identity;
-      const names = founders.map((founder) => formatAddress(founder.address)).join(", ");
+      const names = founders.map((voter) => formatAddress(voter.address)).join(", ");
       const others = identity.hasJoined === true ? `joined with peers ${names}` : `bootstrapped with ${names}`;
       log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
       const own = founders.find(({ id }) => id === nodeId);
@@ -143,12 +143,12 @@ class Bootstrap {
       this.#pool = pool;
       pool.setNodes(founders);
       return {
-        directory: { ...identity, lock, path, isNew, ...(alone === undefined ? {} : { wasStandalone: true }) },
-        founders,
+        directory: { ...identity, lock, path, isNew, ...(standalone === undefined ? {} : { wasStandalone: true }) },
+        initialVoters: founders,
         peers: pool,
         peerPort: port.address,
         begin: (events) => pool.begin(events),
-        setNodes: (nodes, gone) => pool.setNodes(nodes, gone),
+        setNodes: (nodes, removed) => pool.setNodes(nodes, removed),
         async close() {
           await port.close();
           pool.close();
@@ -192,8 +192,8 @@ class Bootstrap {
       if (step.kind === "grow") {
         // The broker persists this identity after converting its partitions to replicas. No peer is accepted until
         // then.
-        const alone = this.#directory.standalone!;
-        return { ...alone, founders: [{ id: alone.nodeId, address: step.address, directoryId }] };
+        const standalone = this.#directory.standalone!;
+        return { ...standalone, founders: [{ id: standalone.nodeId, address: step.address, directoryId }] };
       }
       if (step.kind === "join") {
         const joined = await this.#join(step);
@@ -203,7 +203,7 @@ class Bootstrap {
       const founding: BootstrapInfo = step.kind === "founded"
         ? step.founding
         : { clusterId: randomUuid((into) => random.fill(into)), founders: step.founders };
-      const nodeId = founding.founders.find((founder) => founder.directoryId === directoryId)!.id;
+      const nodeId = founding.founders.find((voter) => voter.directoryId === directoryId)!.id;
       const identity = { ...founding, nodeId, directoryId };
       await storeMembership(disk, path, identity);
       // Announce the cluster to peers only after it is durable.
@@ -382,7 +382,7 @@ function joinMembers(
       "--cluster must name the nodes of one cluster";
     return { kind: "reject", reason };
   }
-  if (founders.some((founder) => founder.directoryId === directoryId)) {
+  if (founders.some((voter) => voter.directoryId === directoryId)) {
     return { kind: "founded", founding: first.founding };
   }
   if (address !== null) return { kind: "join", address, members: members.map(({ name }) => parseAddress(name)!) };

@@ -28,7 +28,7 @@ test("joinCluster() bootstraps one cluster from three empty nodes in any start o
     await world.until(() => nodes.every(({ node }) => node !== null), "a cluster");
     clusterOf(nodes);
     for (const { node } of nodes) {
-      assert.deepEqual(node!.founders.map(({ id, address }) => `${id}@${address.host}:${address.port}`), [
+      assert.deepEqual(node!.initialVoters.map(({ id, address }) => `${id}@${address.host}:${address.port}`), [
         "1@n1:9094",
         "2@n2:9094",
         "3@n3:9094",
@@ -98,7 +98,7 @@ test("joinCluster() returns for an existing member even if all peers are down", 
   const alone = world.start("n2", LIST, { disk: disks[1]! });
   await world.until(() => alone.node !== null);
   assert.equal(alone.node!.directory.clusterId, nodes[0]!.node.directory.clusterId);
-  assert.deepEqual(alone.node!.founders, nodes[0]!.node.founders);
+  assert.deepEqual(alone.node!.initialVoters, nodes[0]!.node.initialVoters);
 });
 
 test("joinCluster() joins an emptied node as a new member instead of bootstrapping a second cluster", async () => {
@@ -110,9 +110,9 @@ test("joinCluster() joins an emptied node as a new member instead of bootstrappi
     await world.pass(1_000);
     assert.match(empty.lines.join("\n"), /Waiting for a cluster: n\d:9094: Joins are disabled.*Retrying/);
     assert.equal(empty.node, null);
-    for (const { heard, node } of nodes) heard.nodes = node.founders;
+    for (const { heard, node } of nodes) heard.nodes = node.initialVoters;
     await world.until(() => empty.node !== null, "a place in the cluster");
-    const { directory, founders } = empty.node!;
+    const { directory, initialVoters: founders } = empty.node!;
     assert.deepEqual([directory.clusterId, directory.nodeId], [nodes[1]!.node.directory.clusterId, 4]);
     assert.deepEqual(founders.map(({ id, address }) => `${id}@${address.host}`), ["1@n1", "2@n2", "3@n3", `4@${name}`]);
     assert.match(empty.lines.join("\n"), /check that its disk is mounted/);
