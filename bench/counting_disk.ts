@@ -10,7 +10,7 @@ export function countingDisk(disk: Disk): { readonly disk: Disk; readonly counts
   const counting: Disk = {
     list: (path) => disk.list(path),
     status: (path) => disk.status(path),
-    makeDirectory: (path) => disk.makeDirectory(path),
+    createDirectory: (path) => disk.createDirectory(path),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     syncDirectory: (path) => disk.syncDirectory(path),

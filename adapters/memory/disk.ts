@@ -144,7 +144,7 @@ class MemoryDisk implements Disk {
     return node === null ? null : { kind: node.kind, sizeBytes: node.kind === "file" ? node.sizeBytes : 0 };
   }
 
-  async makeDirectory(path: string): Promise<void> {
+  async createDirectory(path: string): Promise<void> {
     let directory = this.#root;
     for (const part of partsOf(path)) {
       let next = directory.entries.get(part);

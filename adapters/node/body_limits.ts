@@ -3,7 +3,7 @@ import { SentinelError } from "../../src/base/errors.ts";
 
 export function bodyTooLarge(bytesMax: number): SentinelError {
   return new SentinelError("too_large", `The request body exceeds the limit of ${bytesMax} bytes`, {
-    facts: { limit: bytesMax },
+    details: { limit: bytesMax },
   });
 }
 

@@ -23,6 +23,6 @@ export function unlessTooLarge(decompress: () => Uint8Array): Uint8Array | null 
 /** The error for output that would exceed its limit. */
 export function blockTooLarge(codec: DecompressionCodec, outputBytesMax: number): SentinelError {
   return new SentinelError("too_large", `The ${codec} data expands to more than ${outputBytesMax} bytes`, {
-    facts: { limit: outputBytesMax },
+    details: { limit: outputBytesMax },
   });
 }

@@ -105,7 +105,7 @@ class NodeDisk implements Disk {
     }
   }
 
-  async makeDirectory(path: string): Promise<void> {
+  async createDirectory(path: string): Promise<void> {
     try {
       await attempt("create directory", path, () => mkdir(path, { recursive: true, mode: 0o700 }));
     } catch (thrown) {

@@ -161,7 +161,7 @@ export class SimulatedDisk implements Disk {
     });
   }
 
-  async makeDirectory(path: string): Promise<void> {
+  async createDirectory(path: string): Promise<void> {
     const parts = partsOf(path);
     // One directory at a time: a crash may come between a parent and its child.
     for (let depth = 1; depth <= parts.length; depth++) {

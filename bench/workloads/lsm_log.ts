@@ -120,7 +120,7 @@ async function segments({ platform }: BenchContext, path: string, count: number)
 
 /** Opens the logs as a node does: in one shared LSM store with sync mode `written`. */
 async function lsm(context: BenchContext, path: string, count: number): Promise<Logs> {
-  await context.platform.disk.makeDirectory(path);
+  await context.platform.disk.createDirectory(path);
   const store: LsmStore = await openLsmStore(context, `${path}/lsm`, { syncMode: "written" });
   const budgets = { tail: new TailCacheBudget(), producers: new ProducerBudget() };
   const logs: PartitionLog[] = [];

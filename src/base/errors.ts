@@ -108,7 +108,7 @@ export interface ErrorExtras {
    * Machine-readable details that help the client recover (`tail`, `earliest`, `limit`). HTTP sends them as extension
    * members of the problem document. The keys are also sent between nodes, so they must not be renamed.
    */
-  readonly facts?: Readonly<Record<string, number | string>>;
+  readonly details?: Readonly<Record<string, number | string>>;
   readonly cause?: unknown;
 }
 
@@ -120,13 +120,13 @@ export class SentinelError extends Error {
   override readonly name = "SentinelError";
   readonly code: ErrorCode;
   readonly errors: readonly FieldError[];
-  readonly facts: Readonly<Record<string, number | string>>;
+  readonly details: Readonly<Record<string, number | string>>;
 
   constructor(code: ErrorCode, detail: string, extras: ErrorExtras = {}) {
     super(detail, extras.cause === undefined ? undefined : { cause: extras.cause });
     this.code = code;
     this.errors = extras.errors ?? [];
-    this.facts = extras.facts ?? {};
+    this.details = extras.details ?? {};
   }
 
   get definition(): ErrorDefinition {

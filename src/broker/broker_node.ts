@@ -103,7 +103,7 @@ export class BrokerNode {
     storage: OpenStorage,
     hooks: BrokerHooks,
   ) {
-    const { topics, metadata, security, member, nodes, lsmStore: tree } = storage;
+    const { topics, metadata, security, member, nodes, lsmStore } = storage;
     const { clock, compression, random } = platform;
     const { nodeId: id, autoCreate, memory: inMemory, partitioner } = settings;
     this.id = id;
@@ -114,7 +114,7 @@ export class BrokerNode {
     this.metadata = metadata;
     this.producerIds = storage.producerIds;
     this.security = security;
-    this.lsmStore = tree;
+    this.lsmStore = lsmStore;
     this.member = member;
     this.nodeRegistry = nodes;
     this.#storage = storage;
@@ -142,10 +142,10 @@ export class BrokerNode {
     this.idempotency = new IdempotencyCoordinator({ ...coordinators, producing, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, access: security });
-    this.keyIndexes = new KeyIndexes(platform, { topics, lsm: tree, partitioner, counters, onError });
+    this.keyIndexes = new KeyIndexes(platform, { topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
-      lsm: tree,
+      lsm: lsmStore,
       counters,
       settings,
       onError,

@@ -84,7 +84,7 @@ async function benchProduce(context: CommandContext, client: NativeClient, flags
       const count = Math.min(flags.batchRecords, flags.records - requested);
       requested += count;
       const requestStartMs = clock.monotonicMs();
-      await client.produce({ topic: flags.topic, partition: 0, acks: flags.acks }, makeRecords(flags, count));
+      await client.produce({ topic: flags.topic, partition: 0, acks: flags.acks }, createRecords(flags, count));
       latenciesMs.push(clock.monotonicMs() - requestStartMs);
       sent += count;
       progress.show(sent);
@@ -127,12 +127,12 @@ async function benchEndToEnd(context: CommandContext, client: NativeClient, flag
   const startMs = clock.monotonicMs();
   try {
     // Auto-creates the topic if it does not exist.
-    const first = await client.produce({ topic, partition: 0 }, makeRecords(flags, 1));
+    const first = await client.produce({ topic, partition: 0 }, createRecords(flags, 1));
     let next = first.acks[0] === undefined ? 0 : first.acks[0].first + 1;
     for (let sent = 0; sent < flags.records; sent++) {
       const waiting = consumer.fetch({ topic, partition: 0, offset: next, waitMs: LIMITS.fetchWaitMsMax });
       const requestStartMs = clock.monotonicMs();
-      await Promise.all([client.produce({ topic, partition: 0, acks: flags.acks }, makeRecords(flags, 1)), waiting]);
+      await Promise.all([client.produce({ topic, partition: 0, acks: flags.acks }, createRecords(flags, 1)), waiting]);
       latenciesMs.push(clock.monotonicMs() - requestStartMs);
       next = (await waiting).next;
       progress.show(sent + 1);
@@ -148,7 +148,7 @@ async function benchEndToEnd(context: CommandContext, client: NativeClient, flag
 }
 
 /** Creates records with a deterministic pseudo-random value, so that compression cannot skew the result. */
-function makeRecords({ recordBytes }: BenchFlags, count: number): RecordInput[] {
+function createRecords({ recordBytes }: BenchFlags, count: number): RecordInput[] {
   const value = new Uint8Array(recordBytes);
   let state = 0x9e3779b9;
   for (let at = 0; at < recordBytes; at++) {

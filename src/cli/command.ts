@@ -116,7 +116,7 @@ export function describeError(thrown: unknown): string {
 /** Client options that a command can pass to `connectTo`. */
 export interface ConnectOptions {
   readonly requestTimeoutMs?: number;
-  readonly lasting?: ConnectionHooks;
+  readonly reconnect?: ConnectionHooks;
 }
 
 /**

@@ -98,10 +98,10 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
     );
   }
   const records = recordsOf(context, values);
-  const lasting = values.follow ? { lasting: reconnectHooks(context, () => records.endProgress()) } : {};
+  const reconnect = values.follow ? { reconnect: reconnectHooks(context, () => records.endProgress()) } : {};
   let client: NativeClient;
   try {
-    client = await connectTo(context, values, { requestTimeoutMs: TIMEOUT_MS, ...lasting });
+    client = await connectTo(context, values, { requestTimeoutMs: TIMEOUT_MS, ...reconnect });
   } catch (thrown) {
     return await fail(context, "Failed to consume", thrown);
   }

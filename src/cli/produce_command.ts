@@ -112,8 +112,8 @@ class Production {
     try {
       // A stream of lines can run for days, so it survives broker restarts. `--message` fails instead of reconnecting.
       const isStream = message === undefined;
-      const lasting = isStream ? { lasting: reconnectHooks(this.#context, endProgress) } : {};
-      client = await connectTo(this.#context, this.#values, lasting);
+      const reconnect = isStream ? { reconnect: reconnectHooks(this.#context, endProgress) } : {};
+      client = await connectTo(this.#context, this.#values, reconnect);
       sender = await RecordSender.open(client, clock, {
         topic,
         acks,

@@ -17,9 +17,9 @@ import type { CliParts } from "./main.ts";
 import type { RunningServer, StartHooks } from "./serve_command.ts";
 
 /** The production implementation of `CliParts`. `makeMemoryDisk` creates the disk that `--memory` uses. */
-export function serverCommands(makeMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
+export function serverCommands(createMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
   return {
-    startServer: (platform, settings, hooks) => start(platform, settings, hooks, { makeMemoryDisk, startNode }),
+    startServer: (platform, settings, hooks) => start(platform, settings, hooks, { createMemoryDisk, startNode }),
     logTools,
   };
 }
@@ -28,9 +28,9 @@ async function start(
   platform: Platform,
   settings: Settings,
   hooks: StartHooks,
-  { makeMemoryDisk, startNode }: { makeMemoryDisk: () => Disk; startNode: typeof startServer },
+  { createMemoryDisk, startNode }: { createMemoryDisk: () => Disk; startNode: typeof startServer },
 ): Promise<RunningServer> {
-  const used = settings.memory ? { ...platform, disk: makeMemoryDisk() } : platform;
+  const used = settings.memory ? { ...platform, disk: createMemoryDisk() } : platform;
   const placed = settings.memory ? { ...settings, data: "/memory" } : settings;
   const push = await MetadataPush.open(platform, settings, hooks.log);
   const server = await startNode(used, placed, serverHooks(hooks));

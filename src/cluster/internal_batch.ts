@@ -14,7 +14,7 @@ import { BATCH_HEADER_BYTES, type RecordBatch } from "../records/record_batch.ts
 
 /** Why a stored record cannot be loaded. */
 export interface InvalidRecord {
-  readonly fault: string;
+  readonly invalidReason: string;
 }
 
 /** How records of one kind are stored. */
@@ -25,7 +25,7 @@ export interface InternalFormat<R> {
 }
 
 export function isInvalidRecord<R>(decoded: R | InvalidRecord): decoded is InvalidRecord {
-  return typeof decoded === "object" && decoded !== null && "fault" in decoded;
+  return typeof decoded === "object" && decoded !== null && "invalidReason" in decoded;
 }
 
 /**
@@ -55,8 +55,8 @@ export function buildInternalBatch<R>(
   const stored = readRecords(batch);
   if (isRecordsDecodeError(stored)) throw unloadable(logName, stored.error);
   for (const record of stored) {
-    const decoded = format.decode(record) ?? { fault: "Unknown record type" };
-    if (isInvalidRecord(decoded)) throw unloadable(logName, decoded.fault);
+    const decoded = format.decode(record) ?? { invalidReason: "Unknown record type" };
+    if (isInvalidRecord(decoded)) throw unloadable(logName, decoded.invalidReason);
   }
   return batch;
 }

@@ -109,5 +109,5 @@ export class AdmissionControl {
 }
 
 function overloaded(what: string, limit: number): SentinelError {
-  return new SentinelError("overloaded", `${what} (limit ${limit})`, { facts: { limit } });
+  return new SentinelError("overloaded", `${what} (limit ${limit})`, { details: { limit } });
 }

@@ -126,7 +126,7 @@ async function runRoute(
   const startedMs = app.clock.monotonicMs();
   if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
   const task = () => route.handle(app, exchange, path);
-  const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.allowance, task));
+  const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.quota, task));
   app.node?.requestTimes.record("http", route.operationId, app.clock.monotonicMs() - startedMs);
   return response;
 }

@@ -82,7 +82,7 @@ function keyOf(app: HttpAppContext, url: string, encoding: "text" | "base64url")
   throw new SentinelError(
     "invalid_parameter",
     `Key of ${key.length} bytes exceeds the limit of ${limit} (keyBytesMax)`,
-    { facts: { limit } },
+    { details: { limit } },
   );
 }
 
@@ -103,7 +103,7 @@ function notFound(
   const error = new SentinelError(
     "key_not_found",
     `No record with this key exists in ${topic}-${partition} before offset ${highWatermark}`,
-    { facts: { partition, highWatermark } },
+    { details: { partition, highWatermark } },
   );
   return problemResponse(error, { id: exchange.id, format: documentFormat(exchange.accepted) }, headers);
 }

@@ -4,7 +4,7 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { ChangeOutcome } from "../coordinator/group/lease/group_leases.ts";
-import type { AcquiredLease, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
+import type { AcquiredLease, AcquireRequest } from "../coordinator/group/lease/leases_api.ts";
 import { type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/types.ts";
 import { type Exchange, respond } from "./exchange.ts";
 import { groupOf } from "./group_routes.ts";
@@ -102,9 +102,9 @@ export async function acquireLeases(app: HttpAppContext, exchange: Exchange, pat
   const limit = app.limits.httpReadPartitionsMax;
   if (partitions > limit) {
     const detail = `The topics have ${partitions} partitions, which exceeds the limit of ${limit} per request`;
-    throw new SentinelError("invalid_parameter", detail, { facts: { limit } });
+    throw new SentinelError("invalid_parameter", detail, { details: { limit } });
   }
-  const request: TakeRequest = {
+  const request: AcquireRequest = {
     topics: body.topics,
     mode: body.mode,
     leaseMs: body.leaseMs,
@@ -125,7 +125,7 @@ export async function updateLeases(app: HttpAppContext, exchange: Exchange, path
   const count = acks.length + nacks.length + extensions.length;
   if (count > limit) {
     const detail = `The request updates ${count} leases, which exceeds the limit of ${limit}`;
-    throw new SentinelError("invalid_parameter", detail, { facts: { limit } });
+    throw new SentinelError("invalid_parameter", detail, { details: { limit } });
   }
   const changes: LeaseChange[] = [
     ...acks.map(({ lease, ...ack }) => ({ kind: "ack" as const, claim: parseLeaseToken(lease), ...ack })),
@@ -146,7 +146,7 @@ async function acquireOrWait(
   app: HttpAppContext,
   exchange: Exchange,
   group: string,
-  request: TakeRequest,
+  request: AcquireRequest,
   waitMs: number,
 ): Promise<readonly AcquiredLease[]> {
   const { leases } = app.broker.groups;

@@ -147,7 +147,7 @@ export class PartitionScan {
       }
       return batches;
     }
-    const { earliest } = error.facts;
+    const { earliest } = error.details;
     const isTrimmed = error.code === "offset_out_of_range" && typeof earliest === "number" && earliest > offset;
     if (isTrimmed) this.#from = earliest;
     else this.#problem = error;

@@ -13,7 +13,7 @@ const RETRY_AFTER_MS = 1_000;
 export function problemOf(error: SentinelError, requestId: string): Record<string, CborInput> {
   const row = ERRORS[error.code];
   const problem: Record<string, CborInput> = {
-    ...error.facts,
+    ...error.details,
     type: `urn:sentinel:problem:${error.code}`,
     title: row.title,
     status: row.httpStatus,
@@ -44,7 +44,7 @@ export function problemResponse(
     ...headers,
   };
   const isBusy = row.httpStatus === 429 || row.httpStatus === 503 || error.code === "request_in_flight";
-  if (isBusy) all["retry-after"] = `${Math.ceil(Number(error.facts["retryAfterMs"] ?? RETRY_AFTER_MS) / 1_000)}`;
+  if (isBusy) all["retry-after"] = `${Math.ceil(Number(error.details["retryAfterMs"] ?? RETRY_AFTER_MS) / 1_000)}`;
   const problem = problemOf(error, request.id);
   const body = request.format === "json" ? JSON.stringify(problem) : asBody(encodeCbor(problem));
   return new Response(body, { status: row.httpStatus, headers: all });

@@ -108,7 +108,7 @@ function decodeRecords(app: HttpAppContext, list: BodyRecords, partition: Partit
     throw new SentinelError(
       "too_large",
       `The request has at least ${list.count} records, which exceeds the limit of ${app.limits.httpRecordsMax} (recordsMax)`,
-      { facts: { limit: app.limits.httpRecordsMax } },
+      { details: { limit: app.limits.httpRecordsMax } },
     );
   }
   const records: ProducerRecord[] = [];
@@ -272,5 +272,5 @@ function withPointersInto(pointerTo: BodyRecords["pointerTo"], error: SentinelEr
     const match = /^\/records\/([0-9]{1,9})(.*)$/s.exec(pointer);
     return match === null ? { pointer, detail } : { pointer: pointerTo(Number(match[1])) + match[2], detail };
   });
-  return new SentinelError(error.code, error.message, { errors, facts: error.facts, cause: error.cause });
+  return new SentinelError(error.code, error.message, { errors, details: error.details, cause: error.cause });
 }

@@ -68,7 +68,7 @@ export async function readDocument(
   // Check the length instead of the content type, because many clients send a content type with an empty body.
   if (options.isOptional === true && body.length === 0) return { format: "json", value: {}, bytes: body };
   if (format === null) throw unknownType(contentType);
-  return reader.broker.security.allowance.work(() => {
+  return reader.broker.security.quota.work(() => {
     if (format === "cbor") return { format, value: parseCbor(body, reader.limits), bytes: body };
     const bytes = withoutByteOrderMark(body);
     return { format, value: parseJson(bytes, reader.limits, "The body"), bytes };
@@ -126,7 +126,7 @@ function parseCbor(bytes: Uint8Array, limits: HttpLimits): unknown {
 
 function tooDeep(limits: HttpLimits, what: string): SentinelError {
   return new SentinelError("invalid_request", `${what} is nested deeper than the limit of ${limits.bodyDepthMax}`, {
-    facts: { limit: limits.bodyDepthMax },
+    details: { limit: limits.bodyDepthMax },
   });
 }
 
@@ -180,7 +180,7 @@ function codecOf(encoding: string): DecompressionCodec | null {
 
 function tooLarge({ bytesMax, name }: BodyLimit, what: string): SentinelError {
   return new SentinelError("too_large", `The body has ${what}, which exceeds the limit of ${bytesMax} (${name})`, {
-    facts: { limit: bytesMax },
+    details: { limit: bytesMax },
   });
 }
 

@@ -109,7 +109,7 @@ export class ResponseMemory implements ReadMemory {
       "overloaded",
       `Not enough response memory for a record of ${recordBytes} bytes: unread responses hold ${this.#heldBytes} ` +
         `bytes (limit ${bytesMax})`,
-      { facts: { limit: bytesMax } },
+      { details: { limit: bytesMax } },
     );
   }
 

@@ -93,7 +93,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   for (const partition of searched) {
     if (partition.offline !== undefined) {
       problems.push(
-        new SentinelError("storage_error", partition.offline, { facts: { partition: partition.partition } }),
+        new SentinelError("storage_error", partition.offline, { details: { partition: partition.partition } }),
       );
       continue;
     }

@@ -233,10 +233,10 @@ export class TopicReader {
 
   /** Adds the partition to its error, and for `offset_out_of_range` also the valid range. */
   #problemOf(part: FetchedPartition, error: SentinelError): SentinelError {
-    const facts = error.code === "offset_out_of_range"
-      ? { ...error.facts, partition: part.partition, ...endsOf(part, error) }
-      : { ...error.facts, partition: part.partition };
-    return new SentinelError(error.code, error.message, { errors: error.errors, facts, cause: error.cause });
+    const details = error.code === "offset_out_of_range"
+      ? { ...error.details, partition: part.partition, ...endsOf(part, error) }
+      : { ...error.details, partition: part.partition };
+    return new SentinelError(error.code, error.message, { errors: error.errors, details, cause: error.cause });
   }
 }
 
@@ -250,13 +250,13 @@ export function assertReadable({ limits }: HttpAppContext, topic: string, partit
     "invalid_parameter",
     `Topic ${topic} has ${partitionCount} partitions, which exceeds the limit of ${limit} per read. ` +
       "Read the partitions individually",
-    { facts: { limit } },
+    { details: { limit } },
   );
 }
 
 /** The log start offset and high watermark, taken from the error details if they are present. */
 function endsOf(part: FetchedPartition, error: SentinelError): { readonly earliest: Offset; readonly tail: Offset } {
-  const { earliest, tail } = error.facts;
+  const { earliest, tail } = error.details;
   return {
     earliest: typeof earliest === "number" ? earliest : part.logStart,
     tail: typeof tail === "number" ? tail : part.highWatermark,

@@ -358,7 +358,7 @@ export class MetadataLog {
       decode: ({ value, offset }) => {
         const record = parseRecord(value, offset);
         const reason = record.type === "barrier" ? null : this.validate(record);
-        return reason === null ? record : { fault: reason };
+        return reason === null ? record : { invalidReason: reason };
       },
     }, this.#clock.nowMs());
   }

@@ -37,7 +37,7 @@ export class NodeRegistry {
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
-    this.#nodes = new Map(options.member.initialVoters.map((founder) => [founder.id, founder]));
+    this.#nodes = new Map(options.member.initialVoters.map((initialVoter) => [initialVoter.id, initialVoter]));
   }
 
   /** The ids of all nodes, including leaving ones. */

@@ -36,7 +36,7 @@ export function instrumentDisk(disk: Disk, clock: Clock, latencies: DiskLatencie
     },
     list: (directory) => disk.list(directory),
     status: (path) => disk.status(path),
-    makeDirectory: (path) => disk.makeDirectory(path),
+    createDirectory: (path) => disk.createDirectory(path),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     syncDirectory: (path) => disk.syncDirectory(path),

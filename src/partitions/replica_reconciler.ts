@@ -103,8 +103,8 @@ export class ReplicaReconciler {
     const isCurrent = member === null || metadata.appliedOffset >= state.metadataOffset;
     await this.#files.adopt(entries, (entry) => this.#settingsOf(entry));
     if (!isCurrent) this.#cleanedUp = this.#cleanUpWhenCurrent();
-    const setAside = isCurrent ? await this.#cleanUp() : [];
-    const report: OpenReport = { segments: 0, offsetMax: 0, truncatedBytes: 0, setAside, offline: [] };
+    const strayDirectories = isCurrent ? await this.#cleanUp() : [];
+    const report: OpenReport = { segments: 0, offsetMax: 0, truncatedBytes: 0, strayDirectories, offline: [] };
     await inParallel(entries.length, async (at) => {
       const entry = entries[at]!;
       const settings = this.#settingsOf(entry);

@@ -47,7 +47,7 @@ export interface OpenReport {
   /** The largest end offset of all partitions. */
   offsetMax: number;
   truncatedBytes: number;
-  readonly setAside: string[];
+  readonly strayDirectories: string[];
   readonly offline: SentinelError[];
 }
 
@@ -85,7 +85,7 @@ export class TopicRegistry {
   }
 
   /** Whether the broker is standalone. If so, its metadata is always current, and an unknown topic does not exist. */
-  get isAlone(): boolean {
+  get isStandalone(): boolean {
     return this.#options.member === null;
   }
 
@@ -225,6 +225,6 @@ export function assertTopicId(name: string, topicId: string, expectedId: string 
   throw new SentinelError(
     "topic_id_mismatch",
     `Topic ${name} has id ${topicId}, not ${JSON.stringify(expectedId.slice(0, 100))}: it was deleted and recreated`,
-    { facts: { topicId } },
+    { details: { topicId } },
   );
 }

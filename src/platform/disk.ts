@@ -28,7 +28,7 @@ export interface Disk {
    * Creates the directory and its parents with mode 0700, unless it exists. Durable after `syncDirectory` of the
    * parent.
    */
-  makeDirectory(path: string): Promise<void>;
+  createDirectory(path: string): Promise<void>;
   /** Atomic, replaces `to`. Durable after `syncDirectory` of the parent. */
   rename(from: string, to: string): Promise<void>;
   /** Removes a file or an empty directory, or fails with `not_found`. Durable after `syncDirectory` of the parent. */

@@ -44,7 +44,7 @@ export function quotaError(quota: ClientQuota, key: QuotaKey): SentinelError | n
   const retryAfterMs = quota.throttleTimeMs(key) - LIMITS.quotaExcessMs;
   if (retryAfterMs <= 0) return null;
   const detail = `${QUOTA_LABELS[key]} exceeds the ${key} quota. Retry in ${Math.ceil(retryAfterMs / 1_000)} s`;
-  return new SentinelError("overloaded", detail, { facts: { retryAfterMs } });
+  return new SentinelError("overloaded", detail, { details: { retryAfterMs } });
 }
 
 /** Runs `task` under the request quota. Throws `overloaded` if the client is far above that quota. */

@@ -77,7 +77,7 @@ export class SecurityStore implements SecurityApi {
   readonly #table = new SecurityTable();
   readonly #quotas: Quotas;
   /** Unlimited, because only internal callers use the store directly. Protocol handlers use a per-client view. */
-  readonly allowance: ClientQuota = UNLIMITED;
+  readonly quota: ClientQuota = UNLIMITED;
   /** Serializes changes, so that each one sees the result of the previous ones. */
   readonly #mutex = new Mutex();
   #notReadyError: SentinelError | null = null;

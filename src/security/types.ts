@@ -82,7 +82,7 @@ export interface SecurityApi {
   deleteAcls(filters: readonly AclFilter[]): Promise<readonly (readonly Acl[])[]>;
 
   /** The client's quota tracker on this node. */
-  readonly allowance: ClientQuota;
+  readonly quota: ClientQuota;
   /**
    * Returns all quotas in creation order. Works without a secret, because client ids and the user ANONYMOUS can have
    * quotas.

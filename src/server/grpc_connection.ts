@@ -61,7 +61,7 @@ export class GrpcConnection {
             this.#hold();
           },
           mayRead: (isInsideMessage) => !this.#isClosed && options.share.mayRead(isInsideMessage),
-          untilRoom: () => options.share.waitForCapacity(),
+          waitForCapacity: () => options.share.waitForCapacity(),
         },
         onOutput: () => isOpen && this.#write(),
         onProtocolError: (detail) => this.#log("warn", detail),

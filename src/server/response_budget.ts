@@ -25,7 +25,7 @@ export class ResponseBudget implements ReadMemory {
   constructor(clock: Clock, shared: MemoryBudget, bytesMax: number) {
     this.#shared = shared;
     this.bytesMax = bytesMax;
-    this.#waiting = new MemoryWaitQueue(clock, (bytes) => this.#hasCapacityFor(bytes) ? this.handleFrame(bytes) : null);
+    this.#waiting = new MemoryWaitQueue(clock, (bytes) => this.#hasCapacityFor(bytes) ? this.reserve(bytes) : null);
   }
 
   get heldBytes(): number {
@@ -45,7 +45,7 @@ export class ResponseBudget implements ReadMemory {
    * Grants at most half of the remaining memory, so that no client gets all of it, or the minimum grant if that is
    * larger.
    */
-  handleFrame(wantedBytes: number): number {
+  reserve(wantedBytes: number): number {
     const bytes = Math.min(wantedBytes, Math.max(Math.floor(this.leftBytes / 2), GRANT_BYTES_MIN));
     this.#heldBytes += bytes;
     this.#shared.change(bytes);
@@ -56,7 +56,7 @@ export class ResponseBudget implements ReadMemory {
    * Returns a grant without waking waiters immediately, because the connection is about to `change` in the response's
    * size.
    */
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.#shared.change(-bytes);
     this.#heldBytes -= bytes;
     this.#waiting.onRead();
@@ -69,7 +69,7 @@ export class ResponseBudget implements ReadMemory {
     this.admitWaiting();
   }
 
-  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
+  waitForCapacity(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
     if (this.#hasCapacityFor(wantedBytes) && !this.isWanted) return null;
     const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
     if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;

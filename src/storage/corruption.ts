@@ -7,17 +7,17 @@ import type { CorruptRange } from "./scrub.ts";
  */
 export function corruption(path: string, position: number, detail: string): SentinelError {
   return new SentinelError("storage_error", `${messagePrefix(path, position)}${detail}`, {
-    facts: { file: path, position },
+    details: { file: path, position },
   });
 }
 
 export function isCorruption(thrown: unknown): thrown is SentinelError {
-  return thrown instanceof SentinelError && typeof thrown.facts["position"] === "number";
+  return thrown instanceof SentinelError && typeof thrown.details["position"] === "number";
 }
 
 /** Converts an error from `corruption` to a range. Any other error is reported at position 0 of `path`. */
 export function corruptionOf(error: SentinelError, path: string): CorruptRange {
-  const { file, position } = error.facts;
+  const { file, position } = error.details;
   if (typeof file !== "string" || typeof position !== "number") {
     return { path, position: 0, detail: error.message, isRepaired: false };
   }

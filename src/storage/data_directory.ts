@@ -157,7 +157,7 @@ function linesOf({ clusterId, nodeId, directoryId, founders, hasJoined }: Direct
   return [
     ...lines,
     `controller.quorum.voters=${voters.join(",")}`,
-    `sentinel.founder.directories=${founders.map((founder) => founder.directoryId).join(",")}`,
+    `sentinel.founder.directories=${founders.map((voter) => voter.directoryId).join(",")}`,
     ...(hasJoined === true ? ["sentinel.joined=true"] : []),
   ];
 }
@@ -199,7 +199,7 @@ async function createRoot(disk: Disk, path: string): Promise<void> {
   for (let missing = path; await disk.status(missing) === null; missing = parentOf(missing)) {
     parentsToSync.push(parentOf(missing));
   }
-  await disk.makeDirectory(path);
+  await disk.createDirectory(path);
   for (const parent of parentsToSync) await disk.syncDirectory(parent);
 }
 

@@ -738,7 +738,7 @@ export class PartitionLog implements OpenLog {
     const name = this.#storage.name.slice(this.#storage.name.lastIndexOf("/") + 1);
     const detail =
       `Offset ${offset} is out of range for ${name}: the log start offset is ${startOffset} and the end offset is ${endOffset}`;
-    return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: endOffset } });
+    return new SentinelError("offset_out_of_range", detail, { details: { earliest: startOffset, tail: endOffset } });
   }
 }
 

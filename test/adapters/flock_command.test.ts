@@ -4,10 +4,10 @@ import process from "node:process";
 import { test } from "node:test";
 import { nodeDisk } from "../../adapters/node/disk.ts";
 import { rejectsWith } from "../conformance/disk.ts";
-import { makeTemporaryDirectory } from "./temporary_directory.ts";
+import { createTemporaryDirectory } from "./temporary_directory.ts";
 
 test("nodeDisk().lock() keeps the lock after the flock command exits, until release()", async () => {
-  const directory = await makeTemporaryDirectory();
+  const directory = await createTemporaryDirectory();
   const path = `${directory.path}/.lock`;
   const lock = await nodeDisk().lock(path);
   await rejectsWith("locked", nodeDisk().lock(path));
@@ -17,7 +17,7 @@ test("nodeDisk().lock() keeps the lock after the flock command exits, until rele
 });
 
 test("nodeDisk().lock() explains what to install if the flock command is missing", async () => {
-  const directory = await makeTemporaryDirectory();
+  const directory = await createTemporaryDirectory();
   const path = process.env["PATH"];
   process.env["PATH"] = directory.path;
   try {

@@ -8,7 +8,7 @@ export interface TemporaryDirectory extends AsyncDisposable {
 }
 
 /** Creates an empty directory. `await using` or `remove` deletes it recursively. */
-export async function makeTemporaryDirectory(): Promise<TemporaryDirectory> {
+export async function createTemporaryDirectory(): Promise<TemporaryDirectory> {
   const path = await mkdtemp(join(tmpdir(), "sentinel-"));
   const remove = () => rm(path, { recursive: true, force: true });
   return { path, remove, [Symbol.asyncDispose]: remove };

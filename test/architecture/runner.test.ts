@@ -9,7 +9,7 @@ import { releaseNotes } from "../../tools/release.mjs";
 import { outcome, progressOf, runStep } from "../../tools/steps.mjs";
 import { countBun, countDeno, knownBugSteps, sizedTests, testSteps } from "../../tools/test.mjs";
 import { fileTimes, slowestFiles } from "../../tools/test_times.mjs";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 
 test("countBun() and countDeno() read the last summary", () => {
   deepEqual(countBun("(pass) a\n\n 130 pass\n 3 fail\n 1 error\nRan 133 tests"), { passed: 130, failed: 3 });
@@ -129,7 +129,7 @@ test("sizedTests() returns the files that use test sizes", () => {
 });
 
 test("the known bugs step fails only when a test passes", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const run = async (body: string) => {
     const text = `import { test } from "node:test";\ntest("a fault", { todo: true }, () => { ${body} });\n`;
     await writeFile(join(directory.path, "fault.test.ts"), text);

@@ -5,7 +5,7 @@ import { copyFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import packageJson from "../../package.json" with { type: "json" };
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../processes/broker_process.ts";
 import { runScript } from "../processes/script_run.ts";
 import { binaryPath, ended, gather, sentinel } from "../processes/sentinel_command.ts";
@@ -27,7 +27,7 @@ test("compiled binary prints its version and help", async () => {
 });
 
 test("compiled binary serves HTTP and shuts down", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startBroker({ kind, dataPath: directory.path });
   const produced = await fetch(`${broker.http}/v1/topics/orders/records`, {
     method: "POST",
@@ -42,7 +42,7 @@ test("compiled binary serves HTTP and shuts down", async () => {
 });
 
 test("compiled binary is self-contained and ignores files in the working directory", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const alone = join(directory.path, "sentinel");
   await copyFile(binaryPath(), alone);
   // Each of these files would break the program or change its behavior if it were read.

@@ -3,7 +3,7 @@
  * kills. These tests are not in `processes/` because they need to run only once, not once per runtime.
  */
 import assert from "node:assert/strict";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "../processes/load.ts";
@@ -16,7 +16,7 @@ const RECORDS = bySize(400, 400, 4_000);
 
 for (const ending of ["stop", "kill -9"] as const) {
   deepTest(`Bun, Deno and the compiled program read each other's files after ${ending}`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     const ledger = new Ledger();
     // In this sequence, each of the three kinds directly follows each of the others.
     const order = [0, 1, 0, 2, 1, 2, 0].map((place) => KINDS[place]!);
@@ -43,7 +43,7 @@ async function assertIntact(kind: ProgramKind, path: string): Promise<void> {
 }
 
 deepTest("every runtime rejects a data directory that another one has locked", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   for (const kind of KINDS) {
     await using broker = await startBroker({ kind, dataPath: directory.path });
     for (const other of KINDS) {

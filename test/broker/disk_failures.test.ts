@@ -94,7 +94,7 @@ test("log verify does not report partially created partitions as corrupt, and th
     deepEqual(findings.filter((finding) => finding.startsWith("corruption")), [], missingFile);
     equal(findings.filter((finding) => finding.includes("creation was interrupted")).length, 2, findings.join());
     await using again = await openBroker(IN_DIRECTORIES, disk);
-    deepEqual(again.report.setAside, []);
+    deepEqual(again.report.strayDirectories, []);
     deepEqual((await disk.list("/data")).filter((name) => name.startsWith("orders")), []);
     equal(await produce(again.broker, "orders", "first"), 0);
   }
@@ -165,7 +165,7 @@ test("produceRecords reports how many records were stored before the disk failed
   heal();
   const end = broker.ownPartitions("orders")[0]!.end;
   if (outcome?.ok !== false || !(outcome.error instanceof SentinelError)) throw outcome;
-  deepEqual([outcome.error.code, outcome.error.facts, end], ["storage_error", { first: 0, stored: 1 }, 1]);
+  deepEqual([outcome.error.code, outcome.error.details, end], ["storage_error", { first: 0, stored: 1 }, 1]);
   equal(await produce(broker, "orders", "next"), end);
 });
 
@@ -191,5 +191,5 @@ test("startup removes the data of a topic that was deleted while the LSM store c
   await degraded.broker.close();
   heal();
   await using again = await openBroker({}, disk);
-  deepEqual(again.report.setAside, []);
+  deepEqual(again.report.strayDirectories, []);
 });

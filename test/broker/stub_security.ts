@@ -12,7 +12,7 @@ export const NO_SECURITY: SecurityApi = {
   createAcls: disabled,
   deleteAcls: disabled,
   createToken: disabled,
-  allowance: UNLIMITED,
+  quota: UNLIMITED,
   quotas: () => [],
   alterQuotas: () => Promise.resolve(),
   tokens: () => [],

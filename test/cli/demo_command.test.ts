@@ -6,7 +6,7 @@ import { parseCsv, pickFiles, toPrediction } from "../../src/cli/demo_command.ts
 import { isoTime } from "../../src/cli/output.ts";
 import { readRecords } from "../../src/records/read_records.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { openBroker } from "./cli_run.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
@@ -100,7 +100,7 @@ test("demo sends valid JSON, ten rows, over one connection", async () => {
 });
 
 test("demo replays each of two files once", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   for (const name of ["predictions_1.csv", "predictions_2.csv"]) {
     await writeFile(`${directory.path}/${name}`, `rt,stpnm\n${name},x\n`);
   }
@@ -117,7 +117,7 @@ test("demo replays each of two files once", async () => {
 
 test("demo reports the expected path when it finds no files", async () => {
   const { run, close } = await openBroker();
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   for (const path of [directory.path, `${directory.path}/missing`]) {
     const { code, errors } = await run(["demo", "-data", path]);
     deepEqual([code, errors], [1, `ERROR: No prediction CSV files found!\nExpected path: ${path}/predictions_*.csv\n`]);

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
 import { serverCommands } from "../../src/cli/server_commands.ts";
 import { runCli } from "../../src/cli/main.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { certificatePath, certificateText } from "../certificates/certificates.ts";
 import { IS_CLUSTER, startAnyNode } from "../server/any_node.ts";
 import { cli, platform } from "./cli_run.ts";
@@ -20,7 +20,7 @@ const LATER = IS_CLUSTER ? "\\d+" : null;
 
 /** Starts a broker on free ports and returns a function that runs commands against it. */
 async function start(args: readonly string[]) {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const readyFile = `${directory.path}/ready.json`;
   const terminal = new FakeTerminal(["serve", "-port", "0", "-http-port", "0", "-ready-file", readyFile, ...args]);
   const code = runCli(platform, terminal, parts);
@@ -63,7 +63,7 @@ test("serve, produce, consume and topics run the quick start", async () => {
 });
 
 test("acls adds, lists and removes ACLs and rejects invalid input", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const secretFile = `${directory.path}/secret`;
   await writeFile(secretFile, (await cli(["secret"])).out, { mode: 0o600 });
   const { run, stop } = await start(["-memory", "-secret-file", secretFile]);
@@ -194,7 +194,7 @@ test("topics create and the HTTP API accept common Kafka topic configs", async (
 });
 
 test("get returns the latest value of a key after a restart, and exits with 1 for a missing key", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const data = `${directory.path}/data`;
   const first = await start(["-data", data]);
   await first.run(["topics", "create", "users", "--partitions", "3", "--config", "cleanup.policy=compact"]);
@@ -221,7 +221,7 @@ test("get returns the latest value of a key after a restart, and exits with 1 fo
 });
 
 test("serve keeps records and continues offsets after a restart", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const data = `${directory.path}/data`;
   const first = await start(["-data", data]);
   await first.run(["topics", "create", "orders", "-partitions", "2"]);
@@ -300,7 +300,7 @@ test("demo produces to a real broker", async () => {
 });
 
 test("serve reports a data directory or port that is in use", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const data = `${directory.path}/data`;
   await mkdir(data);
   const { stop, http } = await start(["-data", data]);

@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { CliParts } from "../../src/cli/main.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { cli, noParts } from "./cli_run.ts";
 
 /** Fake log tools that report `lines` and then return the result in `end`. */
@@ -24,7 +24,7 @@ function parts(lines: readonly string[], end: { isIntact?: boolean; error?: Sent
 }
 
 test("log dump prints the lines of a segment", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const path = `${directory.path}/00000000000000000000.log`;
   await writeFile(path, "");
   deepEqual(await cli(["log", "dump", path], {}, parts(["a", "b"])), { code: 0, out: "a\nb\n", errors: "" });
@@ -44,7 +44,7 @@ test("log dump prints the lines of a segment", async () => {
 });
 
 test("log verify exits with 1 on corruption", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const run = (isIntact: boolean) => cli(["log", "verify", directory.path], {}, parts(["note: x"], { isIntact }));
   deepEqual(await run(true), { code: 0, out: "note: x\nso much\n", errors: "" });
   deepEqual(await run(false), { code: 1, out: "note: x\nso much\n", errors: "" });
@@ -56,7 +56,7 @@ test("log rejects missing paths and unknown subcommands", async () => {
     equal(code, 2);
     match(errors, /\nUsage:\n {2}sentinel log <command> PATH\n/);
   }
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   equal((await cli(["log", "dump", directory.path])).code, 2);
   equal((await cli(["log", "verify", `${directory.path}/x`])).code, 2);
   equal((await cli(["log", "--help"])).code, 0);

@@ -5,7 +5,7 @@ import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { runCli } from "../../src/cli/main.ts";
 import type { StartHooks, StartServer } from "../../src/cli/serve_command.ts";
 import type { Settings } from "../../src/base/settings.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { cli, noParts, platform } from "./cli_run.ts";
 import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
 
@@ -98,7 +98,7 @@ test("sentinel runs serve when given flags without a command", async () => {
 });
 
 test("serve reads settings from flags, then the environment, then the configuration file", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const path = `${directory.path}/config.json`;
   await writeFile(path, JSON.stringify({ "http-port": 1, "partitions": 2, "durability": "os", "auto-create": false }));
   const { terminal, seen, code } = serve(["serve", "-config", path, "-http-port", "3"], {
@@ -112,7 +112,7 @@ test("serve reads settings from flags, then the environment, then the configurat
 });
 
 test("serve rejects invalid configuration files", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const path = `${directory.path}/config.json`;
   const cases: [string, RegExp][] = [
     ["{", /^Error: --config: invalid_config: .* is not valid JSON\n/],
@@ -250,7 +250,7 @@ test("serve reports startup failures and exits with 1", async () => {
 });
 
 test("serve writes the ready file once the broker is ready", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const path = `${directory.path}/ready.json`;
   await writeFile(path, "old");
   const { terminal, code } = serve(["serve", "-ready-file", path]);
@@ -261,7 +261,7 @@ test("serve writes the ready file once the broker is ready", async () => {
 });
 
 test("serve removes a stale ready file before starting", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const path = `${directory.path}/ready.json`;
   await writeFile(path, "old");
   let exists = true;
@@ -314,7 +314,7 @@ test("serve closes storage even if standard output cannot be written", async () 
 });
 
 test("serve shuts down when the ready file cannot be written", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const { terminal, seen, code } = serve(["serve", "-ready-file", `${directory.path}/missing/ready.json`]);
   equal(await code, 1);
   equal(seen.stopMs, 0);

@@ -186,35 +186,35 @@ export function describeDisk(name: string, createDisk: () => Promise<DiskUnderTe
   });
 
   scenario("rename() moves a directory with its contents", async (disk, directory) => {
-    await disk.makeDirectory(`${directory}/a/b`);
+    await disk.createDirectory(`${directory}/a/b`);
     await (await disk.open(`${directory}/a/b/file`, "create")).close();
     await disk.rename(`${directory}/a`, `${directory}/c`);
     assert.deepEqual(await disk.list(`${directory}/c/b`), ["file"]);
-    await disk.makeDirectory(`${directory}/full/x`);
+    await disk.createDirectory(`${directory}/full/x`);
     await rejectsWith("directory_not_empty", disk.rename(`${directory}/c`, `${directory}/full`));
   });
 
-  scenario("makeDirectory() creates parents and succeeds if the directory exists", async (disk, directory) => {
-    await disk.makeDirectory(`${directory}/a/b/c`);
-    await disk.makeDirectory(`${directory}/a/b/c`);
+  scenario("createDirectory() creates parents and succeeds if the directory exists", async (disk, directory) => {
+    await disk.createDirectory(`${directory}/a/b/c`);
+    await disk.createDirectory(`${directory}/a/b/c`);
     assert.deepEqual(await disk.status(`${directory}/a/b/c`), { kind: "directory", sizeBytes: 0 });
     await (await disk.open(`${directory}/file`, "create")).close();
-    await rejectsWith("not_a_directory", disk.makeDirectory(`${directory}/file`));
-    await rejectsWith("not_a_directory", disk.makeDirectory(`${directory}/file/below`));
+    await rejectsWith("not_a_directory", disk.createDirectory(`${directory}/file`));
+    await rejectsWith("not_a_directory", disk.createDirectory(`${directory}/file/below`));
   });
 
   scenario("list() returns the existing names sorted by code unit", async (disk, directory) => {
     for (const name of ["b", "a", "B", "10", "9", "é", "_"]) {
       await (await disk.open(`${directory}/${name}`, "create")).close();
     }
-    await disk.makeDirectory(`${directory}/c`);
+    await disk.createDirectory(`${directory}/c`);
     assert.deepEqual(await disk.list(directory), ["10", "9", "B", "_", "a", "b", "c", "é"]);
     await rejectsWith("not_found", disk.list(`${directory}/none`));
     await rejectsWith("not_a_directory", disk.list(`${directory}/a`));
   });
 
   scenario("remove() deletes a file or an empty directory", async (disk, directory) => {
-    await disk.makeDirectory(`${directory}/a/b`);
+    await disk.createDirectory(`${directory}/a/b`);
     await rejectsWith("directory_not_empty", disk.remove(`${directory}/a`));
     await disk.remove(`${directory}/a/b`);
     await disk.remove(`${directory}/a`);

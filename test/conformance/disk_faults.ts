@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { test } from "node:test";
 import type { Disk } from "../../src/platform/disk.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { pattern, rejectsWith } from "./disk.ts";
 
@@ -38,7 +38,7 @@ async function kill(child: ChildProcess): Promise<void> {
 
 export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): void {
   test(`${name}: a stalled sync delays no read, write, list or open of any file`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     let release: () => void = () => {};
     const stalled = new Promise<void>((resolve) => release = resolve);
     let stalls = 0;
@@ -63,7 +63,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
   });
 
   test(`${name}: reads proceed while a pool thread is blocked`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     const disk = under.createDisk({});
     const file = await disk.open(`${directory.path}/file`, "create");
     await file.writeAt(0, [pattern(0, 1000)]);
@@ -75,7 +75,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
   });
 
   test(`${name}: syncs run in FIFO order`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     const order: string[] = [];
     const disk = under.createDisk({
       beforeSync: (path) => {
@@ -91,7 +91,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
   });
 
   test(`${name}: a failed write maps every runtime's error format to the right code`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     let failure: unknown = null;
     const disk = under.createDisk({
       beforeWrite: () => (failure === null ? Promise.resolve() : Promise.reject(failure)),
@@ -115,7 +115,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
   });
 
   test(`${name}: a write is retried after EINTR`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     let interruptions = 3;
     const disk = under.createDisk({
       beforeWrite: () =>
@@ -140,7 +140,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     test(`${name}: lock() excludes ${command[0]!.split("/").at(-1)} and is released when its holder is killed`, {
       timeout: HANG_MS_MAX,
     }, async () => {
-      await using directory = await makeTemporaryDirectory();
+      await using directory = await createTemporaryDirectory();
       const disk = under.createDisk({});
       const path = `${directory.path}/.lock`;
       const holder = await startHolder(command, path);
@@ -157,9 +157,9 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
 
   test(`${name}: files and directories are accessible only to their owner`, async () => {
     const { stat } = await import("node:fs/promises");
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     const disk = under.createDisk({});
-    await disk.makeDirectory(`${directory.path}/a/b`);
+    await disk.createDirectory(`${directory.path}/a/b`);
     await (await disk.open(`${directory.path}/a/file`, "create")).close();
     await (await disk.lock(`${directory.path}/a/.lock`)).release();
     for (const [path, mode] of [["a", 0o700], ["a/b", 0o700], ["a/file", 0o600], ["a/.lock", 0o600]] as const) {

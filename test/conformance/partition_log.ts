@@ -95,7 +95,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     }
     await assert.rejects(
       async () => await log.read(9, { maxBytes: 1, upTo: 3 }),
-      (thrown) => thrown instanceof SentinelError && thrown.facts["earliest"] === 0 && thrown.facts["tail"] === 3,
+      (thrown) => thrown instanceof SentinelError && thrown.details["earliest"] === 0 && thrown.details["tail"] === 3,
     );
   });
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { isBatchParseError, parseRecordBatch } from "../../src/records/record_batch.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { Ledger } from "../processes/ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "../processes/load.ts";
@@ -150,7 +150,7 @@ export const bitFlips: Fault = {
   cycles: 500,
   async run({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultStats> {
     const random = new SeededRandom(seed);
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     const pristine = join(directory.path, "whole");
     const path = join(directory.path, "data");
     const ledger = new Ledger();

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { addressOf, type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
@@ -86,7 +86,7 @@ export const descriptorLimit: Fault = {
     let acknowledged = 0;
     let rejections = 0;
     for (let done = 0; done < cycles; done++) {
-      await using directory = await makeTemporaryDirectory();
+      await using directory = await createTemporaryDirectory();
       const ledger = new Ledger();
       let topics: string[] = [];
       {

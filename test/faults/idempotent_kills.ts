@@ -3,7 +3,7 @@
  * order.
  */
 import assert from "node:assert/strict";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { readPartition } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -28,7 +28,7 @@ export const idempotentKills: Fault = {
     let records = 0;
     let retries = 0;
     for (let done = 0; done < cycles;) {
-      await using directory = await makeTemporaryDirectory();
+      await using directory = await createTemporaryDirectory();
       const count = Math.min(CYCLES_PER_DIRECTORY, cycles - done);
       const run = new Run(random);
       for (let cycle = 0; cycle < count; cycle++) {

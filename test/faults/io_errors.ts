@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -45,7 +45,7 @@ function ioErrors(name: string, calls: FailingCall): Fault {
       let failedCalls = 0;
       let acknowledged = 0;
       for (let done = 0; done < cycles; done++) {
-        await using directory = await makeTemporaryDirectory();
+        await using directory = await createTemporaryDirectory();
         const ledger = new Ledger();
         {
           await using broker = await startBroker({ kind, dataPath: directory.path });

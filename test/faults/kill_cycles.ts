@@ -1,6 +1,6 @@
 /** Repeatedly runs `kill -9` under load. Every acknowledged record must survive. */
 import { setTimeout as pause } from "node:timers/promises";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "../processes/load.ts";
@@ -27,7 +27,7 @@ export const killCycles: Fault = {
     let acknowledged = 0;
     let killedStarts = 0;
     for (let done = 0; done < cycles;) {
-      await using directory = await makeTemporaryDirectory();
+      await using directory = await createTemporaryDirectory();
       const ledger = new Ledger();
       const end = Math.min(cycles, done + CYCLES_PER_DIRECTORY);
       for (let isFirst = true; done < end; done++, isFirst = false) {

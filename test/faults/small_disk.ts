@@ -1,7 +1,7 @@
 /** A file system of a few megabytes that a test can fill. Requires root. */
 import { mkdir, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { runTool } from "./external_command.ts";
 
 export type FileSystemKind = "tmpfs" | "ext4";
@@ -25,7 +25,7 @@ const SHUT_DOWN =
 const BALLAST_BYTES = 3 * 1024 * 1024;
 
 export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): Promise<SmallDisk> {
-  const directory = await makeTemporaryDirectory();
+  const directory = await createTemporaryDirectory();
   const path = join(directory.path, "mounted");
   const image = join(directory.path, "image");
   await mkdir(path);

@@ -143,8 +143,8 @@ test("key lookup supports If-None-Match with an ETag that depends only on the re
 test("key lookup returns 503 with the applied offset while the index lags", async () => {
   const { call, broker } = testApp();
   broker.lookUp = () => {
-    const facts = { partition: 0, appliedOffset: 40, highWatermark: 100 };
-    throw new SentinelError("key_index_behind", "The index has reached offset 40 of 100", { facts });
+    const details = { partition: 0, appliedOffset: 40, highWatermark: 100 };
+    throw new SentinelError("key_index_behind", "The index has reached offset 40 of 100", { details });
   };
   const response = await call(`${KEYS}/a?wait=0`);
   assert.equal(response.headers.get("retry-after"), "1");

@@ -97,7 +97,7 @@ export class TestBroker extends FakeBroker {
       const partition = records[0]!.partition!;
       const tail = this.topics.get(topic)?.partitions[partition]?.highWatermark ?? 0;
       if (tail !== options.expectedOffset) {
-        throw new SentinelError("offset_mismatch", `the next offset is ${tail}`, { facts: { tail } });
+        throw new SentinelError("offset_mismatch", `the next offset is ${tail}`, { details: { tail } });
       }
     }
     if (this.faults.size === 0 || count === null) return await super.produceRecords(topic, records, options);

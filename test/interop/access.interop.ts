@@ -10,7 +10,7 @@ import { parseAddress } from "../../src/base/address.ts";
 import { connectNative, type NativeClient } from "../../src/client/native/native_client.ts";
 import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
 import { CLIENTS, type Prepare, readAll, send } from "./senders.ts";
@@ -74,7 +74,7 @@ const platform = currentPlatform();
 const selected = process.env["SENTINEL_INTEROP_CLIENTS"]?.split(",") ?? Object.keys(CLIENTS);
 try {
   const cache = cacheDirectory();
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const secret = generateSecret(platform.random);
   const secretFile = join(directory.path, "secret");
   writeFileSync(secretFile, secret, { mode: 0o600 });

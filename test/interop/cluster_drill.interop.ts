@@ -4,7 +4,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { type ProgramKind, shell, shellWord } from "../processes/sentinel_command.ts";
@@ -12,7 +12,7 @@ import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { install } from "./suite.mjs";
 
 async function drill(kind: ProgramKind): Promise<void> {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const { path } = directory;
   const ports = await freeClusterPorts(currentPlatform().network, 3);
   const [lines] = /^nodes=[^`]+/m.exec(await readFile(join(ROOT, "docs/cluster.md"), "utf8"))!;

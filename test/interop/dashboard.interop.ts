@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal, until } from "../clients/checks.mjs";
 import { ClusterProcesses } from "../processes/cluster_processes.ts";
@@ -279,7 +279,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
 };
 
 async function checkReadOnly(chromium: string, axe: string): Promise<void> {
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   const args = ["--secret-file", join(folder.path, "secret")];
   writeFileSync(args[1]!, (await sentinel(["secret"])).out, { mode: 0o600 });
   const broker = await startBroker("bun", { args });
@@ -316,7 +316,7 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
 }
 
 async function checkCluster(chromium: string, axe: string): Promise<void> {
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   await using cluster = await ClusterProcesses.start({ kinds: ["bun", "bun", "bun"], dataPath: folder.path });
   const [first, second, third] = cluster.nodes.map(({ process }) => process);
   const opened = await open(chromium, axe, third!.http);

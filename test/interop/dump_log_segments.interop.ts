@@ -14,7 +14,7 @@ import type { Codec } from "../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { dumpLogSegments, kafkaClassPath, problemInDump } from "./kafka_libraries.mjs";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
@@ -198,7 +198,7 @@ async function checkSnapshots(topic: string, partition: string): Promise<void> {
 }
 
 const classPath = classPathOrExit();
-await using directory = await makeTemporaryDirectory();
+await using directory = await createTemporaryDirectory();
 const dataPath = join(directory.path, "data");
 for (const [topic, endOffset] of await writePartitions(dataPath)) {
   const partition = join(dataPath, `${topic}-0`);

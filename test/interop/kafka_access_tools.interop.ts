@@ -11,7 +11,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { startKafka } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { commandLine, startBroker } from "../clients/broker_process.mjs";
 import { kafkaClassPath } from "./kafka_libraries.mjs";
 import { CannotRun } from "./suite.mjs";
@@ -141,7 +141,7 @@ function generateSecret(
 async function main(): Promise<number> {
   const cache = process.env["SENTINEL_INTEROP_CACHE"] ?? ".interop";
   const runtime = process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun";
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   try {
     const runner = new ToolRunner(compileToolRunner(cache, kafkaClassPath(cache)));
     await using kafka = await startKafka(cache, AUTHORIZER);

@@ -12,7 +12,7 @@ import { bunPlatform } from "../../adapters/bun/platform.ts";
 import { type RunningKafka, startKafka } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
 import { startTestBroker } from "../../src/server/test_broker.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type Difference, differencesBetween } from "./kafka/compare.ts";
 import { EXPECTED_DIFFERENCES, isExpected } from "./kafka/differences.ts";
 import {
@@ -261,7 +261,7 @@ class Comparison {
 }
 
 async function compareWith(kafka: RunningKafka, cache: string): Promise<number> {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startTestBroker(bunPlatform(), {
     memory: false,
     dataPath: join(directory.path, "data"),

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import kafkajs from "kafkajs";
 import { ROOT } from "../../tools/paths.mjs";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, retried } from "../processes/cluster_processes.ts";
 import { RETRY } from "../processes/coordinator_kills.ts";
@@ -84,7 +84,7 @@ await runChecks(async () => {
   const { program: kafkaGo } = buildGoProgram(cache, "kafka_go_to_end", "github.com/segmentio/kafka-go");
   const debezium = installDebezium(cache);
 
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const args = ["--group-initial-rebalance-delay-ms", "0"];
   await using cluster = await ClusterProcesses.start({ kinds: Array(3).fill(ownKind), dataPath: directory.path, args });
   const servers = cluster.addresses.join(",");

@@ -10,7 +10,7 @@ import process from "node:process";
 import { createClient } from "../../adapters/web/client.ts";
 import { DENO, ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { equal, until } from "../clients/checks.mjs";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
@@ -145,7 +145,7 @@ async function killController(fixture: Fixture): Promise<void> {
 }
 
 async function runOver(kv: string): Promise<void> {
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   using stack = new DisposableStack();
   const secret = ["--secret-file", join(folder.path, "secret")];
   writeFileSync(secret[1]!, await runCli("secret"), { mode: 0o600 });

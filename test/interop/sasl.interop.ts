@@ -12,7 +12,7 @@ import { parseAddress } from "../../src/base/address.ts";
 import { connectNative } from "../../src/client/native/native_client.ts";
 import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { certificatePath, certificateText, CLIENT_NAME, clientTls } from "../certificates/certificates.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { freshName, numbered } from "../clients/checks.mjs";
@@ -31,7 +31,7 @@ const METHODS = [
 ] as const;
 
 const platform = currentPlatform();
-await using directory = await makeTemporaryDirectory();
+await using directory = await createTemporaryDirectory();
 const [secretFile, identityFile] = [join(directory.path, "secret"), join(directory.path, "client.pem")];
 const secret = generateSecret(platform.random);
 writeFileSync(secretFile, secret, { mode: 0o600 });

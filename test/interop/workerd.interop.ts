@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import process from "node:process";
 import { createClient } from "../../adapters/web/client.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal } from "../clients/checks.mjs";
 import { startHostileProxy } from "../client/http/hostile_proxy.ts";
@@ -19,7 +19,7 @@ const CALLERS = 16;
 const KILL_EVERY = 700;
 
 async function run(): Promise<void> {
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   const dataPath = join(folder.path, "data");
   let broker = await startBroker("bun", { dataPath });
   await using proxy = await startHostileProxy(broker.http);

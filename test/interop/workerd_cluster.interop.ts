@@ -5,7 +5,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { createClient } from "../../adapters/web/client.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { ensure, equal, until } from "../clients/checks.mjs";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, type NodeProcess } from "../processes/cluster_processes.ts";
@@ -100,7 +100,7 @@ async function consumeAll(url: string): Promise<ProcessedLease[]> {
 
 await runChecks(async () => {
   const chromium = findChromium();
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   await using cluster = await ClusterProcesses.start({ kinds: ["bun", "deno", "bun"], dataPath: folder.path });
   const urls = cluster.nodes.map(({ process }) => process.http).join();
   const log = createClient(urls);

@@ -36,7 +36,7 @@ test("ReplicaReconciler blocks neither other topics nor shutdown while creating 
   assert.ok(disk.count("make directory") <= created + DISK_WORKERS);
   assert.equal(disk.openFiles, 0);
   await using reopened = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual([reopened.report.setAside, await othersIn(disk)], [[], []]);
+  assert.deepEqual([reopened.report.strayDirectories, await othersIn(disk)], [[], []]);
 });
 
 test("ReplicaReconciler does no startup work for deleted topics", async () => {
@@ -86,7 +86,10 @@ test("ReplicaReconciler quarantines a topic that is newer than metadata restored
     await file.writeAt(0, [backup.bytesOf(`${folder}/${name}`)]);
   }
   await using reopened = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual([reopened.report.setAside, await othersIn(disk)], [["later-0"], ["later-0.0-stray", "orders-0"]]);
+  assert.deepEqual([reopened.report.strayDirectories, await othersIn(disk)], [["later-0"], [
+    "later-0.0-stray",
+    "orders-0",
+  ]]);
 });
 
 test("a standalone broker starts without node-state, and reports it unless the directory has format 1", async () => {

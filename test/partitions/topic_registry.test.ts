@@ -54,7 +54,7 @@ test("a recreated topic starts empty, and the old records do not reappear after 
   for (let restart = 0; restart < 2; restart++) {
     await opened.broker.close();
     opened = await openBroker({}, disk);
-    assert.deepEqual(opened.report.setAside, []);
+    assert.deepEqual(opened.report.strayDirectories, []);
     assert.deepEqual(await values(opened.broker, "orders"), ["new"]);
   }
   await opened.broker.close();
@@ -227,7 +227,7 @@ test("startup quarantines a directory with a different topic id and never reads 
   const foreign = disk.bytesOf("/data/other-0/partition.metadata").slice();
   disk.put(metadata, foreign);
   await using reopened = await openBroker(IN_DIRECTORIES, disk);
-  assert.deepEqual(reopened.report.setAside, ["orders-0"]);
+  assert.deepEqual(reopened.report.strayDirectories, ["orders-0"]);
   assert.equal(reopened.report.offline.length, 1);
   assert.ok((await disk.list("/data")).includes("orders-0.0-stray"));
   assert.equal((await fetchOne(reopened.broker, "orders")).error?.code, "storage_error");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { ClusterProcesses, type NodeProcess } from "./cluster_processes.ts";
 import { type CommandResult, ownKind, sentinel } from "./sentinel_command.ts";
 
@@ -15,7 +15,7 @@ const POLL_MS = 20;
 const RETRY = { initialRetryTime: 20, maxRetryTime: 200, retries: 1_000 };
 
 test("cluster keeps accepting records through two consecutive leader kills", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using cluster = await ClusterProcesses.start({ kinds: [ownKind, ownKind, ownKind], dataPath: directory.path });
   const kafka = new kafkajs.Kafka({
     brokers: cluster.addresses,

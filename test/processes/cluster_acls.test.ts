@@ -10,7 +10,7 @@ import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sas
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
 import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { KafkaConnection } from "../server/kafka_connection.ts";
 import { deepTest } from "../test_size.ts";
 import { addressOf } from "./broker_process.ts";
@@ -27,7 +27,7 @@ async function statusOf(url: string, token: string): Promise<number> {
 }
 
 deepTest("node without a quorum authenticates only the administrator and makes other clients retry", async () => {
-  await using folder = await makeTemporaryDirectory();
+  await using folder = await createTemporaryDirectory();
   const secret = generateSecret(platform.random);
   const args = ["--secret-file", join(folder.path, "secret")];
   writeFileSync(args[1]!, secret, { mode: 0o600 });

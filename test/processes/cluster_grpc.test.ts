@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { connectNative } from "../../src/client/native/native_client.ts";
 import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { callGrpc, METHODS } from "../protocols/grpc/grpc_client.ts";
 import { deepTest } from "../test_size.ts";
 import { addressOf } from "./broker_process.ts";
@@ -39,7 +39,7 @@ async function tokenFor(operation: "read" | "write", address: string, secret: st
 deepTest(
   "gRPC enforces the same ACLs on every node, and a stream survives a leader failure",
   async () => {
-    await using folder = await makeTemporaryDirectory();
+    await using folder = await createTemporaryDirectory();
     const secret = generateSecret(platform.random);
     const args = ["--secret-file", join(folder.path, "secret")];
     writeFileSync(args[1]!, secret, { mode: 0o600 });

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { gzipSync } from "node:zlib";
 import { httpRequest } from "../../bench/http_client.ts";
 import { residentBytes } from "../../bench/server_process.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 import { addressOf, startBroker } from "./broker_process.ts";
 
@@ -12,7 +12,7 @@ const BODIES = 400;
 const OPENED_BYTES = 4_000_000;
 
 deepTest("HTTP API does not decompress all concurrent request bodies at the same time", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startBroker({ dataPath: directory.path });
   const headers = { "content-type": "application/cbor", "content-encoding": "gzip" };
   const request = httpRequest("POST", "/v1/topics/t/records", headers, gzipSync(new Uint8Array(OPENED_BYTES)));

@@ -4,7 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import { partitionOfKey } from "../../src/coordinator/runtime/coordinator_runtime.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { ClusterProcesses, type NodeProcess } from "./cluster_processes.ts";
 import { ownKind } from "./sentinel_command.ts";
 
@@ -26,7 +26,7 @@ export type StartReader = (
 
 /** Asserts that two consumers miss no records and that committed offsets never rewind while coordinators fail over. */
 export async function killCoordinators(startReader: StartReader): Promise<void> {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const kinds = [ownKind, ownKind, ownKind];
   await using cluster = await ClusterProcesses.start({ kinds, dataPath: directory.path, args: ARGS });
   const kafka = new kafkajs.Kafka({ brokers: cluster.addresses, logLevel: kafkajs.logLevel.NOTHING, retry: RETRY });

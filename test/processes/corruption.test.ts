@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 import { startBroker } from "./broker_process.ts";
 import { sentinel } from "./sentinel_command.ts";
@@ -11,7 +11,7 @@ import { sentinel } from "./sentinel_command.ts";
 const SEGMENT = "00000000000000000000.log";
 
 deepTest("broker takes only a corrupt partition offline, and log verify reports the position", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const dataPath = join(directory.path, "data");
   {
     await using broker = await startBroker({ dataPath });
@@ -61,7 +61,7 @@ deepTest("broker takes only a corrupt partition offline, and log verify reports 
 });
 
 deepTest("log verify reports a corrupt LSM table by name", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const dataPath = join(directory.path, "data");
   {
     await using broker = await startBroker({ dataPath });
@@ -85,7 +85,7 @@ deepTest("log verify reports a corrupt LSM table by name", async () => {
 });
 
 test("log verify rejects a directory that is not a data directory and leaves it unchanged", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const { code, errors } = await sentinel(["log", "verify", directory.path]);
   assert.equal(code, 1);
   assert.match(
@@ -96,7 +96,7 @@ test("log verify rejects a directory that is not a data directory and leaves it 
 });
 
 deepTest("broker truncates a torn tail after a kill and serves the valid prefix", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   {
     await using broker = await startBroker({ dataPath: directory.path });
     await sentinel(["produce", "-topic", "t", "-message", "kept", "-count", "3", "-broker", broker.binary]);

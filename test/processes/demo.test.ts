@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 import { startBroker } from "./broker_process.ts";
 import { assertLines } from "./script_run.ts";
@@ -13,7 +13,7 @@ const HEAD = "tmstmp,typ,stpnm,stpid,rt,rtdir,prdtm,dly,prdctdn";
 const TARGET = `State, Main & "Lake" Street with a long name`;
 
 deepTest("demo produces valid JSON from distinct files and prints its progress", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startBroker();
   const data = join(directory.path, "sample");
   const name = (file: number): string => `predictions_2026010${file}.csv`;
@@ -73,7 +73,7 @@ deepTest("demo produces valid JSON from distinct files and prints its progress",
 });
 
 deepTest("demo reports the expected path when it finds no files", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const demo = await sentinel(["demo", "-data", directory.path]);
   assert.equal(demo.code, 1);
   assert.equal(

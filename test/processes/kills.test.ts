@@ -1,7 +1,7 @@
 /** Verifies that after `kill -9` under load, acknowledged records are present and rejected ones are not. */
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { BrokerProcess, startBroker } from "./broker_process.ts";
@@ -13,7 +13,7 @@ const KILLS = bySize(1, 5, 10);
 const RECORDS_BETWEEN = bySize(100, 600, 4_000);
 
 test(`broker keeps acknowledged records and stores no rejected ones through ${KILLS} kills under load`, async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const random = new SeededRandom(8);
   const ledger = new Ledger();
   for (let kill = 0; kill < KILLS; kill++) {
@@ -32,7 +32,7 @@ test(`broker keeps acknowledged records and stores no rejected ones through ${KI
 });
 
 deepTest("broker loses nothing when killed repeatedly during startup", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const random = new SeededRandom(9);
   const ledger = new Ledger();
   {

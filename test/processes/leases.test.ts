@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { type BrokerProcess, startBroker } from "./broker_process.ts";
 
@@ -31,7 +31,7 @@ for (const mode of ["ordered", "share"]) {
   deepTest(
     `leases (${mode}) deliver each record once to a curl worker through ${KILLS} broker kills`,
     async () => {
-      await using directory = await makeTemporaryDirectory();
+      await using directory = await createTemporaryDirectory();
       let broker: BrokerProcess = await startBroker({ dataPath: directory.path });
       const done = new Set<number>();
       try {

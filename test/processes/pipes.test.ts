@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import process from "node:process";
 import { test } from "node:test";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 import { type BrokerProcess, startBroker } from "./broker_process.ts";
 import { ended, gather, ownKind, sentinel, shell, shellWord, spawnSentinel } from "./sentinel_command.ts";
@@ -76,7 +76,7 @@ async function restart(broker: BrokerProcess, dataPath: string): Promise<BrokerP
 }
 
 deepTest("produce and consume --follow continue after the broker is killed and restarted", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using first = await startBroker({ dataPath: directory.path });
   await sentinel(["topics", "create", "t", "-broker", first.binary]);
   const stdio = ["pipe", "pipe", "pipe"] as const;
@@ -167,7 +167,7 @@ deepTest("consume --follow starts over when an in-memory broker restarts", async
 
 deepTest("produce reports input that cannot be read", async () => {
   await using broker = await startBroker();
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const pipe = `${directory.path}/pipe`;
   const command = `${shellWord(ownKind)} produce -topic t -broker ${broker.binary}`;
   const { errors } = await shell(`mkfifo ${pipe}; (echo a > ${pipe} &); ${command} -file ${pipe}; ${command} < /`);

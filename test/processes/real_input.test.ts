@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { decode, encode } from "cborg";
 import { ROOT } from "../../tools/paths.mjs";
 import { accessLog } from "../../tools/access_log.mjs";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { type BrokerProcess, startBroker } from "./broker_process.ts";
 import { ownKind, shell, shellWord } from "./sentinel_command.ts";
@@ -22,7 +22,7 @@ const REQUEST_BYTES_MAX = 4 * 1024 * 1024;
 const RECORD_FORM_BYTES = 64;
 
 deepTest(`produce and consume round-trip a log of ${LINES} lines byte for byte`, async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startBroker({ dataPath: join(directory.path, "data") });
   const input = join(directory.path, "input.log");
   const output = join(directory.path, "output.log");
@@ -42,7 +42,7 @@ deepTest(`produce and consume round-trip a log of ${LINES} lines byte for byte`,
 });
 
 test(`HTTP API round-trips a log of ${LINES} lines in CBOR byte for byte`, async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   await using broker = await startBroker({ dataPath: join(directory.path, "data") });
   const input = join(directory.path, "input.log");
   await writeFile(input, accessLog(LINES, SEED));

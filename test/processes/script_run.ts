@@ -10,7 +10,7 @@
  */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts";
 import { type ProgramKind, sentinel } from "./sentinel_command.ts";
 
@@ -27,7 +27,7 @@ interface Step {
 /** Runs `scripts/<name>.txt` and fails at the first line that differs. */
 export async function runScript(name: string, kind: ProgramKind): Promise<void> {
   const text = await readFile(new URL(`scripts/${name}.txt`, import.meta.url), "utf8");
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const run = new ScriptRun(name, kind, directory.path);
   try {
     for (const step of parse(text)) await run.step(step);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { RawClient } from "../conformance/raw_client.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { deepTest } from "../test_size.ts";
@@ -13,7 +13,7 @@ import { sentinel } from "./sentinel_command.ts";
 const MEMORY = ["--port", "0", "--http-port", "0", "--memory"];
 
 test("serve prefers flags over the environment, the configuration file and defaults, in that order", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   // Each source also sets the values of the sources that override it.
   await writeFile(config, JSON.stringify({ "partitions": 2, "node-id": 2, "durability": "os" }));
@@ -35,7 +35,7 @@ test("serve prefers flags over the environment, the configuration file and defau
 });
 
 deepTest("serve rejects an invalid configuration file or an unknown setting", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   const cases: readonly (readonly [string, RegExp])[] = [
     ["{", /is not valid JSON/],
@@ -80,7 +80,7 @@ deepTest("serve reports a port that is in use and exits with 1", async () => {
 });
 
 test("serve reports an unusable data directory and exits with 1", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const file = join(directory.path, "file");
   await writeFile(file, "");
   const result = await sentinel(["serve", "--port", "0", "--http-port", "0", "--data", file]);
@@ -89,7 +89,7 @@ test("serve reports an unusable data directory and exits with 1", async () => {
 });
 
 deepTest("serve rejects a locked data directory and opens it after the other broker exits", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const serve = ["serve", "--port", "0", "--http-port", "0", "--data", directory.path];
   {
     await using first = await startBroker({ dataPath: directory.path });
@@ -111,7 +111,7 @@ test("sentinel runs serve when given only flags", async () => {
 test("serve reads CORS origins, the HTTP name and the idle timeout from flags or the configuration file", {
   timeout: HANG_MS_MAX,
 }, async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   const settings = {
     "cors-origin": ["https://app.example"],

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { test } from "node:test";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts";
@@ -18,7 +18,7 @@ const CLEAN = { code: 0, signal: null };
 const MIB = 1024 * 1024;
 
 test(`shutdown under load keeps every acknowledged record and exits with 0, ${STOPS} times`, async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const random = new SeededRandom(60);
   const ledger = new Ledger();
   for (let stop = 0; stop < STOPS; stop++) {
@@ -39,7 +39,7 @@ test(`shutdown under load keeps every acknowledged record and exits with 0, ${ST
 deepTest(
   `shutdown with stalled streams of every protocol exits with 0 at the deadline, ${STREAM_STOPS} times`,
   async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     for (let stop = 0; stop < STREAM_STOPS; stop++) {
       await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "1500"] });
       // More than the socket buffers hold, so that the broker has unsent responses.
@@ -62,7 +62,7 @@ deepTest(
 );
 
 test("shutdown does not wait for long polls, streams or idle connections", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   // The deadline exceeds the test timeout, so a shutdown that waits for it fails the test.
   await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "3600000"] });
   await fill(broker, "small", 1);
@@ -98,7 +98,7 @@ test("shutdown does not wait for long polls, streams or idle connections", async
 
 for (const second of ["SIGTERM", "SIGINT"] as const) {
   deepTest(`shutdown exits immediately on a second signal (${second}) and loses no acknowledged record`, async () => {
-    await using directory = await makeTemporaryDirectory();
+    await using directory = await createTemporaryDirectory();
     await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "3600000"] });
     await fill(broker, "large", 24 * MIB);
     const reader = await openStalledReader(broker, "http", "large");

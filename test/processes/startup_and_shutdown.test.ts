@@ -1,14 +1,14 @@
 /** Tests the startup output, exit codes and signal handling of a broker process. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { setTimeout as pause } from "node:timers/promises";
 import { bySize } from "../test_size.ts";
 import { BrokerProcess, startBroker } from "./broker_process.ts";
 import { sentinel } from "./sentinel_command.ts";
 
 test("serve prints its startup lines in order and exits with 0 on SIGTERM", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const dataPath = `${directory.path}/data`;
   await using broker = await startBroker({ dataPath });
   const port = broker.binary.split(":")[1];
@@ -33,7 +33,7 @@ test("serve prints its startup lines in order and exits with 0 on SIGTERM", asyn
 });
 
 test("serve shuts down on SIGINT and reports the recovered segments after a restart", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   {
     await using broker = await startBroker({ dataPath: directory.path });
     await sentinel(["topics", "create", "spread", "--partitions", "2", "-broker", broker.binary]);
@@ -49,7 +49,7 @@ test("serve shuts down on SIGINT and reports the recovered segments after a rest
 });
 
 test("serve exits on a signal at any point of startup and leaves a usable data directory", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   for (let delayMs = 0; delayMs < 120; delayMs += bySize(50, 15)) {
     const starting = new BrokerProcess({ dataPath: directory.path });
     await pause(delayMs);

@@ -16,7 +16,7 @@ import { MESSAGE_TYPES, type MessageName } from "../../src/protocols/native/wire
 import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { inParallel } from "../../src/base/async.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { requestFrame } from "../protocols/kafka/request_frame.ts";
 import { randomStruct } from "../schema/random_value.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -76,7 +76,7 @@ function contentOf(dataPath: string): unknown[] {
 
 deepTest("broker handles hostile unauthenticated input in bounded memory and changes no data", async () => {
   const platform = currentPlatform();
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const [dataPath, secretFile] = [join(directory.path, "data"), join(directory.path, "secret")];
   const secret = generateSecret(platform.random);
   writeFileSync(secretFile, secret, { mode: 0o600 });

@@ -2,7 +2,7 @@
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../src/base/ids.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { NO_ACCESS } from "../broker/stub_security.ts";
+import { NO_SECURITY } from "../broker/stub_security.ts";
 import { NO_GROUPS } from "../broker/stub_groups.ts";
 import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
 import type { NodeStats } from "../../src/broker/operations/cluster.ts";
@@ -69,7 +69,7 @@ export class FakeBroker implements BrokerApi {
   readonly stepTimes: ProduceStageLatencies = new ProduceStageLatencies();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
-  readonly security = NO_ACCESS;
+  readonly security = NO_SECURITY;
   readonly placement: BrokerApi["placement"] = {
     describe: () => new Map(),
     electPreferred: async () => "leads_already",
@@ -281,7 +281,7 @@ export class FakeBroker implements BrokerApi {
         error: new SentinelError(
           "offset_out_of_range",
           `offset ${offset} is outside ${log.logStart}…${log.highWatermark}`,
-          { facts: { earliest: log.logStart, tail: log.highWatermark } },
+          { details: { earliest: log.logStart, tail: log.highWatermark } },
         ),
       };
     }

@@ -72,57 +72,57 @@ test("Quotas applies the most specific quota, in Kafka's order of precedence", (
   for (let first = 0; first < levels.length; first += 1) {
     // The order of creation must not matter.
     const { quotas } = quotasOf(...levels.slice(first).reverse());
-    const allowance = quotas.quotaFor("app", "a");
-    allowance.use("producer_byte_rate", 1_000);
-    equal(allowance.throttleTimeMs("producer_byte_rate"), Math.ceil(1_000_000 / (first + 1)) - LIMITS.quotaWindowMs);
-    equal(allowance.throttleTimeMs("consumer_byte_rate"), 0, "no consumer quota is set");
+    const quota = quotas.quotaFor("app", "a");
+    quota.use("producer_byte_rate", 1_000);
+    equal(quota.throttleTimeMs("producer_byte_rate"), Math.ceil(1_000_000 / (first + 1)) - LIMITS.quotaWindowMs);
+    equal(quota.throttleTimeMs("consumer_byte_rate"), 0, "no consumer quota is set");
   }
 });
 
 test("Quotas throttles a client that exceeds the window until its average rate is within the quota", () => {
   const { quotas, clock } = quotasOf({ user: "app", limits: produceLimit(100) });
-  const allowance = quotas.quotaFor("app", "");
-  allowance.use("producer_byte_rate", 100 * WINDOW_S);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
-  allowance.use("producer_byte_rate", 250);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 2_500);
+  const quota = quotas.quotaFor("app", "");
+  quota.use("producer_byte_rate", 100 * WINDOW_S);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 0);
+  quota.use("producer_byte_rate", 250);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 2_500);
   clock.advance(2_499);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 1);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 1);
   clock.advance(1);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 0);
   clock.advance(1_000_000);
-  allowance.use("producer_byte_rate", 100 * WINDOW_S + 100);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 1_000, "idle time must not accumulate beyond the window");
+  quota.use("producer_byte_rate", 100 * WINDOW_S + 100);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 1_000, "idle time must not accumulate beyond the window");
 });
 
 test("request_percentage quota counts processing time, not idle time", () => {
   const { quotas, clock } = quotasOf({ user: "app", limits: { request_percentage: 12.5 } });
-  const allowance = quotas.quotaFor("app", "");
-  equal(allowance.work(() => "done"), "done");
+  const quota = quotas.quotaFor("app", "");
+  equal(quota.work(() => "done"), "done");
   // 12.5% of the window.
-  allowance.work(() => clock.advance(LIMITS.quotaWindowMs / 8));
-  equal(allowance.throttleTimeMs("request_percentage"), 0);
+  quota.work(() => clock.advance(LIMITS.quotaWindowMs / 8));
+  equal(quota.throttleTimeMs("request_percentage"), 0);
   throws(() =>
-    allowance.work(() => {
+    quota.work(() => {
       clock.advance(1_000);
       throw new Error("failed requests also count");
     })
   );
-  const throttleMs = allowance.throttleTimeMs("request_percentage");
+  const throttleMs = quota.throttleTimeMs("request_percentage");
   ok(throttleMs > 5_000 && throttleMs <= 8_000, `${throttleMs}`);
   clock.advance(throttleMs);
-  equal(allowance.throttleTimeMs("request_percentage"), 0);
+  equal(quota.throttleTimeMs("request_percentage"), 0);
 });
 
 test("Quotas clears the throttle time when a quota changes, without granting a new burst", () => {
   const { quotas } = quotasOf({ user: "app", limits: produceLimit(10) });
-  const allowance = quotas.quotaFor("app", "");
-  allowance.use("producer_byte_rate", 100_000);
-  ok(allowance.throttleTimeMs("producer_byte_rate") > 9_000_000);
+  const quota = quotas.quotaFor("app", "");
+  quota.use("producer_byte_rate", 100_000);
+  ok(quota.throttleTimeMs("producer_byte_rate") > 9_000_000);
   quotas.apply(quotaRecord({ user: "app", limits: produceLimit(1_000) }));
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
-  allowance.use("producer_byte_rate", 1_000);
-  equal(allowance.throttleTimeMs("producer_byte_rate"), 1_000);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 0);
+  quota.use("producer_byte_rate", 1_000);
+  equal(quota.throttleTimeMs("producer_byte_rate"), 1_000);
 });
 
 test("Quotas applies the default user quota per user, and shares a user's quota among its client ids", () => {
@@ -171,7 +171,7 @@ test("produce quota cannot be bypassed with many connections, many client ids or
   ok(compressed.sizeBytes < 1_000);
   let bytes = 0;
   const [app] = connections;
-  while (app!.security.allowance.throttleTimeMs("producer_byte_rate") === 0) {
+  while (app!.security.quota.throttleTimeMs("producer_byte_rate") === 0) {
     await app!.produceBatch("orders", 0, await zeros(100_000), { acks: "all" });
     bytes += compressed.sizeBytes;
   }
@@ -181,7 +181,7 @@ test("produce quota cannot be bypassed with many connections, many client ids or
   opened.clock.advance(1_000_000);
   await opened.broker.createTopic("plain", { config: { "compression.type": "uncompressed" } });
   await app!.produceBatch("plain", 0, compressed, { acks: "all" });
-  ok(app!.security.allowance.throttleTimeMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
+  ok(app!.security.quota.throttleTimeMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
 });
 
 async function zeros(bytes: number): Promise<RecordBatch> {
@@ -226,7 +226,7 @@ test("consumer quota counts fetches, leases and key lookups", async () => {
   for (const [user, read] of Object.entries(reads)) {
     const view = authenticator.byCertificate(user, CLIENT_HOST);
     await read(view);
-    ok(view.security.allowance.throttleTimeMs("consumer_byte_rate") > 80_000, user);
+    ok(view.security.quota.throttleTimeMs("consumer_byte_rate") > 80_000, user);
     await rejects(read(view), { code: "overloaded" }, user);
   }
 });
@@ -272,7 +272,7 @@ test("request_percentage quota rejects HTTP, gRPC and native requests, except he
   ];
   const accepted = [200, 200, "0", false, false];
   deepEqual(await sendAll(app), accepted);
-  app.security.allowance.work(() => clock.advance(3_000));
+  app.security.quota.work(() => clock.advance(3_000));
   deepEqual(await sendAll(app), [429, 200, "14", true, false]);
   deepEqual(await sendAll(authenticator.byCertificate("other", CLIENT_HOST)), accepted);
   deepEqual(await sendAll(authenticator.byUser("admin", CLIENT_HOST)), accepted);
@@ -292,7 +292,7 @@ test("gRPC stream resumes after its throttle time", async () => {
   await grpc.startCall("/sentinel.Sentinel/Consume", request);
   const records = () => grpc.messages(RECORD).length;
   equal(records(), 1);
-  const throttleMs = view.security.allowance.throttleTimeMs("consumer_byte_rate");
+  const throttleMs = view.security.quota.throttleTimeMs("consumer_byte_rate");
   ok(throttleMs > 80_000);
   clock.advance(throttleMs);
   grpc.clock.advance(throttleMs - 1);

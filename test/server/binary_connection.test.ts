@@ -480,7 +480,7 @@ test("BinaryConnection aborts a stalled client sooner while others wait for resp
   await clock.pass(LIMITS.responseStallMsMax + 1);
   served.checkTimeouts(clock.monotonicMs());
   deepEqual(lines, []);
-  const reservation = budget.responses.awaitRoom(400);
+  const reservation = budget.responses.waitForCapacity(400);
   served.checkTimeouts(clock.monotonicMs());
   await done;
   match(lines[0]!, /did not read its responses for 10000 ms/);

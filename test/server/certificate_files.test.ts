@@ -23,7 +23,7 @@ async function put(disk: Disk, path: string, text: string): Promise<void> {
 /** Watches copies of the `server.pem` fixtures. `look` triggers one check. */
 async function openFiles() {
   const files = memoryDisk();
-  await files.makeDirectory("/tls");
+  await files.createDirectory("/tls");
   const copy = (from: string, to: string): Promise<void> => put(files, `/tls/${to}`, certificateText(from));
   await copy("server.pem", "server.pem");
   await copy("server.key", "server.key");
@@ -90,7 +90,7 @@ test("CertificateFiles warns once about a certificate that expires within a week
   const lines: string[] = [];
   const day = 24 * 3_600_000;
   const files = memoryDisk();
-  await files.makeDirectory("/tls");
+  await files.createDirectory("/tls");
   await put(files, "/tls/server.pem", "x");
   await put(files, "/tls/server.key", "x");
   const tls: Tls = { serverIdentity: () => ({ expiresMs: clock.nowMs() + 7 * day + 1 }) };
@@ -107,7 +107,7 @@ test("CertificateFiles warns once about a certificate that expires within a week
 
 test("CertificateFiles.open() rejects invalid files and names them", async () => {
   const files = memoryDisk();
-  await files.makeDirectory("/tls");
+  await files.createDirectory("/tls");
   const platform = { ...currentPlatform({ memory: true }), files, clock: new ManualClock() };
   const open = () => CertificateFiles.open(platform, SETTINGS, () => {});
   await assert.rejects(open, { code: "not_found" });

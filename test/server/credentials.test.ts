@@ -25,7 +25,7 @@ async function openServer() {
   const disk = memoryDisk();
   const platform = { ...currentPlatform({ memory: true }), disk, files: disk };
   const secret = generateSecret(platform.random);
-  await platform.disk.makeDirectory("/");
+  await platform.disk.createDirectory("/");
   const file = await platform.disk.open("/secret", "create");
   await file.writeAt(0, [utf8(`${secret}\n`)]);
   await file.close();

@@ -24,7 +24,7 @@ const TWO = "inside://127.0.0.1:0,vpn://127.0.0.1:0";
 
 async function open(flags: object, files: Readonly<Record<string, string>> = {}) {
   const disk = memoryDisk();
-  await disk.makeDirectory("/");
+  await disk.createDirectory("/");
   for (const [path, text] of Object.entries(files)) {
     const file = await disk.open(path, "create");
     await file.writeAt(0, [new TextEncoder().encode(text)]);

@@ -8,12 +8,12 @@ import { ManualClock } from "../manual_clock.ts";
 test("ResponseBudget grants half of the remaining memory, but at least the minimum", () => {
   const budget = new MemoryBudget(new ManualClock(), 3_000_000, 1_000_000);
   const { responses } = budget;
-  equal(responses.handleFrame(900_000), 500_000);
-  equal(responses.handleFrame(100_000), 100_000);
-  equal(responses.handleFrame(900_000), 200_000);
+  equal(responses.reserve(900_000), 500_000);
+  equal(responses.reserve(100_000), 100_000);
+  equal(responses.reserve(900_000), 200_000);
   responses.change(200_000);
   equal(responses.leftBytes, 0);
-  equal(responses.handleFrame(900_000), 65_536);
+  equal(responses.reserve(900_000), 65_536);
   equal(budget.heldBytes, 1_065_536);
   equal(budget.isFull, false);
 });
@@ -21,7 +21,7 @@ test("ResponseBudget grants half of the remaining memory, but at least the minim
 test("ResponseBudget grants nothing while requests use the entire shared budget", () => {
   const budget = new MemoryBudget(new ManualClock(), 1_000, 500);
   budget.change(1_000);
-  const reservation = budget.responses.awaitRoom(100);
+  const reservation = budget.responses.waitForCapacity(100);
   ok(reservation !== null);
   equal(budget.responses.isWanted, true);
   budget.change(-99);
@@ -33,11 +33,11 @@ test("ResponseBudget grants nothing while requests use the entire shared budget"
 test("ResponseBudget admits waiting reads in FIFO order and accounts for each grant", async () => {
   const clock = new ManualClock();
   const { responses } = new MemoryBudget(clock, 2_000, 1_000);
-  equal(responses.awaitRoom(300), null);
+  equal(responses.waitForCapacity(300), null);
   responses.change(1_000);
   const admitted: string[] = [];
   const wait = (name: string) => {
-    const reservation = responses.awaitRoom(300)!;
+    const reservation = responses.waitForCapacity(300)!;
     void reservation.result.then((bytes) => admitted.push(`${name} ${bytes}`));
     return reservation;
   };
@@ -52,7 +52,7 @@ test("ResponseBudget admits waiting reads in FIFO order and accounts for each gr
   equal(responses.heldBytes, 1_000);
   clock.advance(LIMITS.waitingReadMsMax);
   // No waiter is admitted between returning a grant and accounting for its response.
-  responses.giveBack(300);
+  responses.release(300);
   responses.change(200);
   await turns();
   equal(admitted.length, 2);
@@ -66,12 +66,12 @@ test("ResponseBudget admits waiting reads one at a time with default-sized grant
   const clock = new ManualClock();
   const { responses } = new MemoryBudget(clock, LIMITS.binaryBytesMax, LIMITS.responseBytesMax);
   responses.change(responses.bytesMax);
-  for (let read = 0; read < 3; read++) responses.awaitRoom(LIMITS.fetchBytesMax);
+  for (let read = 0; read < 3; read++) responses.waitForCapacity(LIMITS.fetchBytesMax);
   responses.change(-responses.bytesMax);
   for (const admitted of [1, 2, 3]) {
     clock.advance(LIMITS.waitingReadMsMax - 1);
     equal(responses.heldBytes, admitted * LIMITS.fetchBytesDefault);
     clock.advance(1);
   }
-  equal(responses.awaitRoom(LIMITS.fetchBytesMax), null);
+  equal(responses.waitForCapacity(LIMITS.fetchBytesMax), null);
 });

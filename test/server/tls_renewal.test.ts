@@ -9,13 +9,13 @@ import { memoryDisk } from "../../adapters/memory/disk.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../deploy/tls/certificate.sh", import.meta.url));
 
 deepTest("server presents a renewed certificate on both ports without a restart", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const make = (...args: string[]) => promisify(execFile)("sh", [SCRIPT, directory.path, ...args]);
   await make("server", "localhost", "127.0.0.1");
   await make("client", "orders-app");

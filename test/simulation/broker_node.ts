@@ -243,7 +243,7 @@ export class BrokerNode {
     if (this.#lastExit === "stop" && report.truncatedBytes > 0) {
       violate("I44", `startup after a clean shutdown truncated ${report.truncatedBytes} bytes`);
     }
-    const orphaned = report.setAside.find((name) => name.startsWith(`${LSM_DIRECTORY}/`));
+    const orphaned = report.strayDirectories.find((name) => name.startsWith(`${LSM_DIRECTORY}/`));
     if (orphaned !== undefined) violate("I43", `the LSM store has records that belong to no topic: ${orphaned}`);
     const isCorrupt = model.corruptDirectories.size > 0;
     if (report.offline.length > 0 && !isCorrupt && !this.needsRestart) {

@@ -232,7 +232,7 @@ export class ClientActor {
       return response.next;
     } catch (thrown) {
       if (thrown instanceof SentinelError && thrown.code === "offset_out_of_range" && requested !== null) {
-        const { earliest, tail } = thrown.facts;
+        const { earliest, tail } = thrown.details;
         if (typeof earliest === "number" && typeof tail === "number") {
           world.observe({ kind: "out-of-range", partition, requested, earliest, tail, before });
         }

@@ -105,7 +105,7 @@ async function round(seed: number): Promise<string[]> {
     const sides = [new Side(bunDisk(), live), new Side(new SimulatedDisk(volume), "")];
     for (const [index, side] of sides.entries()) {
       const root = index === 0 ? live : "";
-      for (const name of ["x", "y"]) await side.disk.makeDirectory(`${root}/${name}`);
+      for (const name of ["x", "y"]) await side.disk.createDirectory(`${root}/${name}`);
       await side.disk.syncDirectory(root === "" ? "/" : root);
     }
     const random = new SimulatedRandom(seed);

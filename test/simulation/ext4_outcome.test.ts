@@ -20,7 +20,7 @@ function treeOf(directory: DirectoryNode): FoundTree {
 async function createVolume(): Promise<VolumeType> {
   const volume = new Volume();
   const disk = new SimulatedDisk(volume);
-  await disk.makeDirectory("/x");
+  await disk.createDirectory("/x");
   const file = await disk.open("/x/old", "create");
   await file.writeAt(0, [new Uint8Array(1_000).fill(1)]);
   await file.sync();

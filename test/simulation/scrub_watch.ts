@@ -36,8 +36,8 @@ export class ScrubWatch {
     this.#sealed.clear();
   }
 
-  onError({ message, facts }: SentinelError): void {
-    const { file } = facts;
+  onError({ message, details }: SentinelError): void {
+    const { file } = details;
     if (!message.startsWith("The scrubber detected corruption.") || typeof file !== "string") return;
     const { model, probes } = this.#world;
     this.reported.add(file);

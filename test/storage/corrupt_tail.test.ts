@@ -73,7 +73,7 @@ test("segment reader: corruption is detected also in bytes that were read correc
 
 test("leader epoch checkpoint: no flipped bit changes the epochs or voters of a replicated log unnoticed", async () => {
   const disk = new FaultyDisk();
-  await disk.makeDirectory(DIRECTORY);
+  await disk.createDirectory(DIRECTORY);
   const voterSets = [{ endOffset: 12, voters: [{ node: 2, incarnation: 4 }] }];
   const epochs = new LeaderEpochs([{ epoch: 1, startOffset: 0 }, { epoch: 4, startOffset: 20 }], voterSets);
   await storeLeaderEpochs(disk, DIRECTORY, epochs);

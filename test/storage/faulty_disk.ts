@@ -239,7 +239,7 @@ export class FaultyDisk implements Disk {
     return node === null ? null : { kind: node.kind, sizeBytes: node.kind === "file" ? node.bytes.length : 0 };
   }
 
-  async makeDirectory(path: string): Promise<void> {
+  async createDirectory(path: string): Promise<void> {
     let directory = this.root;
     for (const part of partsOf(path)) {
       const next = directory.entries.get(part);

@@ -207,7 +207,7 @@ test("scanSegment(): on mutated bytes, returns only valid contiguous batches and
 
 test("loadPartitionMetadata(): returns a topic id or null for any input", async () => {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/a");
+  await disk.createDirectory("/a");
   await storePartitionMetadata(disk, "/a", "AAAAAAAAAAAAAAAAAAAAAQ");
   assert.equal(await loadPartitionMetadata(disk, "/a"), "AAAAAAAAAAAAAAAAAAAAAQ");
   const path = "/a/partition.metadata";
@@ -297,7 +297,7 @@ test("data directory: an unused node directory can become standalone, and a node
 
 test("openDataDirectory(): rejects a non-empty directory without meta.properties", async () => {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data/photos");
+  await disk.createDirectory("/data/photos");
   const random = { fill: () => {}, uint32: () => 0 };
   await assert.rejects(openDataDirectory(disk, random, "/data", 1), /contains photos/);
 });

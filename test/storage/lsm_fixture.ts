@@ -35,7 +35,7 @@ export async function openLsmStore(
   clock?: Clock,
   guard?: RecoveryGuard,
 ): Promise<LsmStore> {
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   await disk.syncDirectory("/");
   return await LsmStore.open({ ...lsmLocation(disk, clock), guard }, { ...SMALL_LSM_OPTIONS, ...settings });
 }

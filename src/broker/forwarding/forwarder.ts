@@ -166,7 +166,7 @@ export class Forwarder {
       // The client must be able to read its own change from this node.
       if (methods.get(method)?.awaitsMetadata && !(await this.#waitForMetadata(response.metadataOffset, timeoutMs))) {
         const detail = `Timed out waiting for node ${this.node} to apply the metadata change from node ${node}`;
-        throw new SentinelError("timed_out", detail, { facts: { outcome: "unknown" } });
+        throw new SentinelError("timed_out", detail, { details: { outcome: "unknown" } });
       }
       return response.value;
     };
@@ -253,12 +253,13 @@ const WRONG_NODE_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** Returns whether the request certainly had no effect, and may succeed on another node or on the same node later. */
 export function isWrongNode(thrown: unknown): boolean {
   if (thrown instanceof RpcError) return !thrown.wasSent;
-  return thrown instanceof SentinelError && WRONG_NODE_CODES.has(thrown.code) && thrown.facts["outcome"] !== "unknown";
+  return thrown instanceof SentinelError && WRONG_NODE_CODES.has(thrown.code) &&
+    thrown.details["outcome"] !== "unknown";
 }
 
 function isOutcomeUnknown(thrown: unknown): boolean {
   if (thrown instanceof RpcError) return thrown.wasSent;
-  return thrown instanceof SentinelError && thrown.facts["outcome"] === "unknown";
+  return thrown instanceof SentinelError && thrown.details["outcome"] === "unknown";
 }
 
 /** A node that shuts down during a request cannot report whether the request took effect. */
@@ -268,5 +269,5 @@ function isShuttingDown(thrown: unknown): boolean {
 
 function unknownOutcome(thrown: Error): SentinelError {
   const detail = `The request may or may not have been applied: ${thrown.message}`;
-  return new SentinelError("timed_out", detail, { facts: { outcome: "unknown" }, cause: thrown });
+  return new SentinelError("timed_out", detail, { details: { outcome: "unknown" }, cause: thrown });
 }

@@ -85,8 +85,8 @@ function objectToCbor(value: object): CborInput {
   if (value instanceof RecordBatch) return { $: "batch", is: value.bytes };
   if (value instanceof Map) return { $: "map", is: [...value].map((entry) => entry.map(toCbor)) };
   if (value instanceof Error) {
-    const { code, message, errors, facts } = asSentinelError(value);
-    return { $: "error", is: [code, message, errors.map(({ pointer, detail }) => [pointer, detail]), toCbor(facts)] };
+    const { code, message, errors, details } = asSentinelError(value);
+    return { $: "error", is: [code, message, errors.map(({ pointer, detail }) => [pointer, detail]), toCbor(details)] };
   }
   const fields = Object.entries(value).filter(([, field]) => isData(field));
   // Clients choose config names, so escape an object with a `$` key to keep it from decoding as another type.
@@ -97,7 +97,7 @@ function objectToCbor(value: object): CborInput {
 /** Callbacks and memory budgets belong to this process, and are not sent. */
 function isData(field: unknown): boolean {
   if (typeof field !== "object" || field === null) return field !== undefined && typeof field !== "function";
-  return typeof (field as Partial<ReadMemory>).giveBack !== "function";
+  return typeof (field as Partial<ReadMemory>).release !== "function";
 }
 
 function fromCbor(value: CborValue): unknown {
@@ -130,17 +130,17 @@ function batchOf(bytes: Uint8Array): RecordBatch {
 }
 
 function errorOf(value: CborValue | undefined): SentinelError {
-  const [code, message, errors, facts] = Array.isArray(value) ? value : [];
+  const [code, message, errors, encodedDetails] = Array.isArray(value) ? value : [];
   if (typeof code !== "string" || typeof message !== "string") throw invalidMessage("an error has no code or message");
   const known = Object.hasOwn(ERRORS, code) ? code as ErrorCode : "internal";
-  const details = fromCbor(facts ?? null);
+  const details = fromCbor(encodedDetails ?? null);
   if (typeof details !== "object" || details === null) throw invalidMessage("an error has no details");
   return new SentinelError(known, message, {
     errors: entriesOf(errors).map(([pointer, detail]): FieldError => ({
       pointer: String(pointer),
       detail: String(detail),
     })),
-    facts: details as Readonly<Record<string, number | string>>,
+    details: details as Readonly<Record<string, number | string>>,
   });
 }
 

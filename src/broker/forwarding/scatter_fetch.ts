@@ -132,8 +132,8 @@ export class ScatterFetch {
     const fetch = async (): Promise<readonly FetchedPartition[]> => {
       const small = await step(this.#call(leader, { ...request, isSmallOnly: true }));
       if (!isWithheld(small)) return small;
-      const reservation = memory.awaitRoom?.(request.maxBytes) ?? null;
-      const maxBytes = reservation === null ? memory.handleFrame(request.maxBytes) : await step(reservation);
+      const reservation = memory.waitForCapacity?.(request.maxBytes) ?? null;
+      const maxBytes = reservation === null ? memory.reserve(request.maxBytes) : await step(reservation);
       if (reservation !== null && maxBytes === 0) return small;
       const partitions = request.partitions.map((each, at) =>
         each.offset === "latest" && small[at]!.error === undefined ? { ...each, offset: small[at]!.offset } : each
@@ -142,7 +142,7 @@ export class ScatterFetch {
       try {
         return await step(this.#call(leader, { ...request, partitions, maxBytes, waitMs }));
       } finally {
-        memory.giveBack(maxBytes);
+        memory.release(maxBytes);
       }
     };
     const cancel = (): void => {

@@ -17,7 +17,7 @@ import type {
 } from "../../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../../coordinator/group/lag.ts";
 import { deadLetterTopic } from "../../coordinator/group/lease/dead_letters.ts";
-import type { QuotaOwner, TakeRequest } from "../../coordinator/group/lease/leases_api.ts";
+import type { AcquireRequest, QuotaOwner } from "../../coordinator/group/lease/leases_api.ts";
 import type { LeaseChange } from "../../coordinator/group/lease/types.ts";
 import {
   type GroupListing,
@@ -225,7 +225,7 @@ export const GROUP_OPERATIONS = {
 /** Workers need the same ACLs as group members. Dead letters are produced with the worker's own ACLs and quota. */
 export const LEASE_OPERATIONS = {
   take: cancelableOperation({
-    handle: (node: BrokerNode, groupId: string, request: TakeRequest) => node.groups.leases.take(groupId, request),
+    handle: (node: BrokerNode, groupId: string, request: AcquireRequest) => node.groups.leases.take(groupId, request),
     // In ordered mode, a record that cannot be dead-lettered would block its partition, so reject the request up front.
     // In share mode, the record only waits for a worker that may move it.
     acl: (caller, [groupId, { topics, mode, attemptsMax }], node) =>

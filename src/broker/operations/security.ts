@@ -24,7 +24,7 @@ export const SECURITY_OPERATIONS = {
   }),
 
   /** The caller's own quota on this node. */
-  allowance: property({
+  quota: property({
     handle: (): ClientQuota => UNLIMITED,
     acl: "public",
     route: "local",

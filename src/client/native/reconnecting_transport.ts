@@ -137,7 +137,7 @@ function isNotReady(thrown: unknown): boolean {
 
 /** The throttle time after a quota violation, or 0 if the error specifies none. */
 export function retryAfterMs(thrown: unknown): number {
-  return thrown instanceof SentinelError ? Number(thrown.facts["retryAfterMs"] ?? 0) : 0;
+  return thrown instanceof SentinelError ? Number(thrown.details["retryAfterMs"] ?? 0) : 0;
 }
 
 /** Whether the broker restarted without its data, which invalidates offsets, groups and sequence numbers. */

@@ -162,7 +162,7 @@ function readErrorReply(payload: Uint8Array): SentinelError {
     if (!isErrorCode(code)) return new SentinelError("internal", `${code}: ${message}`);
     return new SentinelError(code, message, {
       ...(errors === undefined ? {} : { errors }),
-      ...(details === undefined ? {} : { facts: details }),
+      ...(details === undefined ? {} : { details }),
     });
   } catch (thrown) {
     return new SentinelError("internal", "Cannot decode the broker's error reply", { cause: thrown });

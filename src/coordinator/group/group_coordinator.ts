@@ -28,7 +28,7 @@ export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupStateMachin
 
 const FORMAT: InternalFormat<GroupRecord> = {
   encode: (record) => ({ ...encodeGroupRecord(record), headers: [] }),
-  decode: ({ key, value }) => key === null ? { fault: "The record has no key" } : decodeGroupRecord(key, value),
+  decode: ({ key, value }) => key === null ? { invalidReason: "The record has no key" } : decodeGroupRecord(key, value),
 };
 
 export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupStateMachine> {

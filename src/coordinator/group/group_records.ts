@@ -36,7 +36,7 @@ export interface EncodedGroupRecord {
 
 /** Why a record cannot be decoded. */
 export interface GroupRecordError {
-  readonly fault: string;
+  readonly invalidReason: string;
 }
 
 export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
@@ -58,22 +58,22 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
 export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordError | null {
   const reader = new ByteReader(key);
   const type = reader.int16();
-  if (reader.error !== null) return { fault: `Cannot read the record type from the key: ${reader.error}` };
+  if (reader.error !== null) return { invalidReason: `Cannot read the record type from the key: ${reader.error}` };
   const body = key.subarray(KEY_TYPE_BYTES);
   if (type === GROUP_KEY) {
     const read = groupMetadataKey.decode(body, KEY_VERSION);
-    if (isSchemaError(read)) return { fault: read.error };
+    if (isSchemaError(read)) return { invalidReason: read.error };
     const stored = value === null ? null : decodeGroup(value);
-    return stored !== null && "fault" in stored ? stored : { type: "group", group: read.group, value: stored };
+    return stored !== null && "invalidReason" in stored ? stored : { type: "group", group: read.group, value: stored };
   }
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (!OFFSET_KEYS.includes(type)) return null;
   const read = offsetCommitKey.decode(body, KEY_VERSION);
-  if (isSchemaError(read)) return { fault: read.error };
+  if (isSchemaError(read)) return { invalidReason: read.error };
   const { group, topic, partition } = read;
-  if (partition < 0) return { fault: `Invalid partition ${partition} in an offset commit key` };
+  if (partition < 0) return { invalidReason: `Invalid partition ${partition} in an offset commit key` };
   const stored = value === null ? null : decodeOffset(value);
-  if (stored !== null && "fault" in stored) return stored;
+  if (stored !== null && "invalidReason" in stored) return stored;
   return { type: "offset", group, topic, partition, value: stored };
 }
 
@@ -92,9 +92,9 @@ function encodeOffset({ topicId, commitTimestampMs, expireTimestampMs, ...rest }
 
 function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordError {
   const read = offsetCommitValue.decodeVersioned(value);
-  if (isSchemaError(read)) return { fault: read.error };
+  if (isSchemaError(read)) return { invalidReason: read.error };
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = read;
-  if (!Number.isSafeInteger(offset)) return { fault: `Invalid committed offset ${offset}` };
+  if (!Number.isSafeInteger(offset)) return { invalidReason: `Invalid committed offset ${offset}` };
   const isNegative = topicId === NEGATIVE_OFFSET_TOPIC_ID;
   return {
     offset: isNegative ? -offset : offset,
@@ -121,7 +121,7 @@ function encodeGroup({ stateTimestampMs, members, ...rest }: StoredGroup): Uint8
 
 function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordError {
   const read = groupMetadataValue.decodeVersioned(value);
-  if (isSchemaError(read)) return { fault: read.error };
+  if (isSchemaError(read)) return { invalidReason: read.error };
   const { protocolType, generation, protocol, leader, currentStateTimestamp } = read;
   const members = read.members.map((member) => ({
     memberId: member.memberId,
@@ -144,9 +144,9 @@ function validateMembers(members: StoredGroup["members"], generation: number): G
   const ids = new Set(members.map(({ memberId }) => memberId));
   const instances = members.flatMap(({ instanceId }) => instanceId ?? []);
   if (ids.size !== members.length || new Set(instances).size !== instances.length) {
-    return { fault: "Duplicate member id or instance id in group metadata" };
+    return { invalidReason: "Duplicate member id or instance id in group metadata" };
   }
-  return generation < 0 ? { fault: `Invalid generation ${generation}` } : null;
+  return generation < 0 ? { invalidReason: `Invalid generation ${generation}` } : null;
 }
 
 function withType(type: number, body: Uint8Array): Uint8Array {

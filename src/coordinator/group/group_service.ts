@@ -66,7 +66,7 @@ export class GroupService implements GroupsApi {
       ...options,
       partitions: settings.offsetsTopicPartitions,
       isTopicDeleted: ({ topic, topicId }) =>
-        topicId === null ? topics.isAlone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
+        topicId === null ? topics.isStandalone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
       confirmDeletedTopics: (topicIds) => topics.confirmDeleted(topicIds),
     });
     const coordinator = this.#coordinator;
@@ -316,7 +316,7 @@ export class GroupService implements GroupsApi {
     if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
     if (groupId === "") return "invalid_group_id";
     // After a crash, a cluster node may not have the offsets topic in its metadata yet.
-    return this.#options.topics.isAlone ? null : "not_coordinator";
+    return this.#options.topics.isStandalone ? null : "not_coordinator";
   }
 
   #scheduleExpiry(): void {

@@ -18,7 +18,7 @@ export type IdempotencyCoordinatorOptions =
 const FORMAT: InternalFormat<IdempotencyRecord> = {
   encode: encodeIdempotencyRecord,
   decode: (stored) =>
-    decodeIdempotencyRecord(stored) ?? { fault: "Not a valid intent or result for an idempotency key" },
+    decodeIdempotencyRecord(stored) ?? { invalidReason: "Not a valid intent or result for an idempotency key" },
 };
 
 export class IdempotencyCoordinator {

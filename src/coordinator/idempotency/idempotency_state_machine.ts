@@ -122,7 +122,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
       const name = topics.nameOf(topicId) ?? "";
       const topic = topics.get(name);
       if (topic === undefined) {
-        if (topics.isAlone) this.#table.release(scopedKey);
+        if (topics.isStandalone) this.#table.release(scopedKey);
         continue;
       }
       if (!isUnreplicated(topic)) continue;

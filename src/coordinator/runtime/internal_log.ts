@@ -146,7 +146,8 @@ export class InternalLog<R> {
       const consequence = tombstone === null || isInvalidRecord(tombstone)
         ? "The record is skipped because its key is invalid"
         : target.restoreInvalid(tombstone, stored.timestamp);
-      const detail = `Invalid record in ${this.#name} at offset ${stored.offset}: ${record.fault}. ${consequence}`;
+      const detail =
+        `Invalid record in ${this.#name} at offset ${stored.offset}: ${record.invalidReason}. ${consequence}`;
       onError(new SentinelError("storage_error", detail));
     }
   }

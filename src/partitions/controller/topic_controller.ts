@@ -26,7 +26,7 @@ export interface TopicControllerOptions {
   readonly metadata: MetadataLog;
   readonly changes: TopicChangeValidator;
   readonly local: ReplicaReconciler;
-  readonly isAlone: boolean;
+  readonly isStandalone: boolean;
 }
 
 /**
@@ -147,8 +147,8 @@ export class TopicController {
     from: PartitionId,
     recordOf: (entry: TopicEntry) => MetadataRecord,
   ): Promise<void> {
-    const { local, changes: { pending }, isAlone } = this.#options;
-    if (!isAlone) return await this.#commit(() => recordOf(decide()));
+    const { local, changes: { pending }, isStandalone } = this.#options;
+    if (!isStandalone) return await this.#commit(() => recordOf(decide()));
     const entry = decide();
     const adjustPending = (sign: number): void => {
       pending.topics += from === 0 ? sign : 0;

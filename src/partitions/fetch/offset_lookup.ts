@@ -24,16 +24,16 @@ export async function lookUpOffset(
   if (spec === "latest") {
     return { ...endAt(replica, replica.highWatermark), offset: replica.visibleHighWatermark };
   }
-  const { remote: past } = replica;
-  if (spec === "earliest-local") return endAt(replica, past?.localStartOffset ?? replica.startOffset);
-  if (past) {
-    await past.whenKnown();
+  const { remote: remoteLog } = replica;
+  if (spec === "earliest-local") return endAt(replica, remoteLog?.localStartOffset ?? replica.startOffset);
+  if (remoteLog) {
+    await remoteLog.whenKnown();
     assertLeads(replica);
   }
   if (spec === "earliest") return endAt(replica, replica.startOffset);
   if (spec === "latest-uploaded" || spec === "earliest-pending") {
-    const uploadedEnd = Math.min(past?.endOffset ?? 0, replica.visibleHighWatermark);
-    if (!past || uploadedEnd <= past.startOffset) return null;
+    const uploadedEnd = Math.min(remoteLog?.endOffset ?? 0, replica.visibleHighWatermark);
+    if (!remoteLog || uploadedEnd <= remoteLog.startOffset) return null;
     return endAt(replica, uploadedEnd - Number(spec === "latest-uploaded"));
   }
   const timestamp = spec === "newest" ? await newestTimestamp(replica) : spec;
@@ -123,7 +123,7 @@ export async function deleteRecordsBefore(replica: Replica, offset: Offset): Pro
       "offset_out_of_range",
       `Cannot delete records before offset ${offset}: ${replica.topic}-${replica.partition} has offsets ` +
         `${startOffset} to ${visibleHighWatermark}`,
-      { facts: { earliest: startOffset, tail: visibleHighWatermark } },
+      { details: { earliest: startOffset, tail: visibleHighWatermark } },
     );
   }
   // Trailing Raft control batches stay, so that deleting records does not move the visible end.

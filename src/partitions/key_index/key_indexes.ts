@@ -154,7 +154,7 @@ export class KeyIndexes implements KeysApi {
     assertLeads(replica);
     if (this.#lookups.size >= LIMITS.keyLookupWaitsMax) {
       const detail = `Too many key lookups in flight: the limit of ${LIMITS.keyLookupWaitsMax} has been reached`;
-      throw new SentinelError("overloaded", detail, { facts: { limit: LIMITS.keyLookupWaitsMax } });
+      throw new SentinelError("overloaded", detail, { details: { limit: LIMITS.keyLookupWaitsMax } });
     }
     const index = this.#indexOf(topic, replica);
     const task = new KeyLookupTask({ ...this.#platform, index, key, waitMs, reads: this.#reads });

@@ -143,7 +143,7 @@ export class KeyLookupTask {
     return new SentinelError(
       "key_index_behind",
       `The key index of ${this.#name} has reached offset ${appliedOffset} of ${this.#target}. Retry shortly`,
-      { facts: { partition, appliedOffset, highWatermark: this.#target } },
+      { details: { partition, appliedOffset, highWatermark: this.#target } },
     );
   }
 }

@@ -170,9 +170,9 @@ export class Scrubber implements MaintenanceTask {
     const { counters, onCorruptionFound } = this.#options;
     counters.scrubCorruptions += 1;
     const text = `The scrubber detected corruption. Corrupt file ${path} at position ${position}: ${detail}`;
-    const facts = { file: path, position };
+    const details = { file: path, position };
     onCorruptionFound(
-      new SentinelError("storage_error", isRepaired ? `${text}; the file was rebuilt` : text, { facts }),
+      new SentinelError("storage_error", isRepaired ? `${text}; the file was rebuilt` : text, { details }),
     );
   }
 

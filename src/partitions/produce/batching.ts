@@ -38,7 +38,7 @@ export function splitIntoBatches(
     const pointer = `/records/${partitionRecords.indexes[split.tooLargeRecordIndex]}`;
     const detail =
       `The record needs a batch of ${split.batchBytes} bytes; the limit (max.message.bytes) is ${batchBytesMax}`;
-    throw new SentinelError("too_large", detail, { errors: [{ pointer, detail }], facts: { limit: batchBytesMax } });
+    throw new SentinelError("too_large", detail, { errors: [{ pointer, detail }], details: { limit: batchBytesMax } });
   }
   return split.batches;
 }

@@ -436,7 +436,7 @@ export function assertExpectedOffset(replica: Replica, options: ProduceOptions):
   throw new SentinelError(
     "offset_mismatch",
     `The next offset of ${replica.topic}-${replica.partition} is ${visibleEndOffset}, not ${expectedOffset}`,
-    { facts: { tail: visibleEndOffset } },
+    { details: { tail: visibleEndOffset } },
   );
 }
 

@@ -257,7 +257,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
       // An uncompressed message is handled synchronously, so that calls reach the broker in arrival order.
       const bytes = message.isCompressed ? await this.#decompress(message.bytes) : message.bytes;
       const startedMs = this.clock.monotonicMs();
-      await runWithinQuota(this.broker.security.allowance, () => this.#method.handle(bytes, this));
+      await runWithinQuota(this.broker.security.quota, () => this.#method.handle(bytes, this));
       // The path is safe to use as a metric label because it matched a known method.
       const name = this.metadata.get(":path")?.split("/").at(-1) ?? "";
       this.#services.requestTimes?.record("grpc", name, this.clock.monotonicMs() - startedMs);

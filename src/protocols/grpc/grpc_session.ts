@@ -28,7 +28,7 @@ export interface GrpcMemory {
   /** Whether this connection may read more. While the budget is full, only one connection may, to finish a message. */
   mayRead(isInsideMessage: boolean): boolean;
   /** Resolves when `mayRead` should be checked again. */
-  untilRoom(): Promise<void>;
+  waitForCapacity(): Promise<void>;
 }
 
 export interface GrpcSessionOptions extends GrpcServices {
@@ -168,9 +168,9 @@ export class GrpcSession implements CallHost {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
     const { responses } = this.#options.memory;
-    const wait = responses.awaitRoom(wantedBytes);
+    const wait = responses.waitForCapacity(wantedBytes);
     call.waitWith(wait);
-    const grantedBytes = wait === null ? responses.handleFrame(wantedBytes) : await wait.result;
+    const grantedBytes = wait === null ? responses.reserve(wantedBytes) : await wait.result;
     call.waitWith(null);
     const leftBytes = Math.max(LIMITS.connectionBytesMax - this.#heldBytes, GRANT_BYTES_MIN);
     const bytes = Math.min(grantedBytes, leftBytes);
@@ -252,7 +252,7 @@ export class GrpcSession implements CallHost {
   #awaitCapacity(): void {
     if (this.#isAwaitingCapacity || !this.isMemoryFull) return;
     this.#isAwaitingCapacity = true;
-    void this.#options.memory.untilRoom().then(() => {
+    void this.#options.memory.waitForCapacity().then(() => {
       this.#isAwaitingCapacity = false;
       this.#wake();
     });

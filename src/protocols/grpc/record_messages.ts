@@ -142,7 +142,7 @@ export class RecordMessages {
 
   /** Waits out the throttle time instead of failing, so that the client does not have to restart the stream. */
   async #untilQuotaAllows(): Promise<void> {
-    const throttleTimeMs = this.#call.broker.security.allowance.throttleTimeMs("consumer_byte_rate");
+    const throttleTimeMs = this.#call.broker.security.quota.throttleTimeMs("consumer_byte_rate");
     if (throttleTimeMs === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancelTimer = this.#call.clock.after(throttleTimeMs, resolve);
@@ -234,7 +234,7 @@ function writeRecord(writer: ByteWriter, cursor: RecordCursor): void {
 
 /** An offset beyond the log's end ends the stream without an error. */
 function isBeyondEnd(error: SentinelError, position: StartOffset): boolean {
-  const tail = error.facts["tail"];
+  const tail = error.details["tail"];
   return error.code === "offset_out_of_range" && typeof tail === "number" && typeof position === "number" &&
     position > tail;
 }

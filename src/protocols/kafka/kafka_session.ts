@@ -166,10 +166,10 @@ export class KafkaSession {
     const { clock, requestTimes } = this.#services;
     const startedMs = clock.monotonicMs();
     try {
-      const { allowance } = context.broker.security;
-      const result = allowance.work(() => handler.handle(request.value, context));
+      const { quota } = context.broker.security;
+      const result = quota.work(() => handler.handle(request.value, context));
       // Throttle before the response is ready, so that a client that pipelines many requests is paused between them.
-      this.#throttle(allowance, handler.quota);
+      this.#throttle(quota, handler.quota);
       reply = this.#encode(handler, key, result instanceof Promise ? await result : result, context);
     } catch (thrown) {
       const error = toApiError(thrown, this.#services.onInternalError);
@@ -217,23 +217,23 @@ export class KafkaSession {
   }
 
   #encode(
-    { api, quota }: KafkaHandler,
+    { api, quota: quotaKey }: KafkaHandler,
     { apiVersion, correlationId }: RequestKey,
     result: HandlerResult<object>,
-    { broker: { security: { allowance } } }: RequestContext,
+    { broker: { security: { quota } } }: RequestContext,
   ): Reply | CloseConnection {
-    const throttleTimeMs = this.#throttle(allowance, quota);
+    const throttleTimeMs = this.#throttle(quota, quotaKey);
     if (result === null || result instanceof CloseConnection) return result;
     const response = throttleTimeMs === 0 ? result : { ...result, throttleTimeMs };
-    return allowance.work(() => encodeResponse(api, apiVersion, correlationId, response));
+    return quota.work(() => encodeResponse(api, apiVersion, correlationId, response));
   }
 
   /**
    * Returns the throttle time in milliseconds. As in Kafka, the response is sent immediately and carries the throttle
    * time, and the connection is not read until that time has passed (KIP-219).
    */
-  #throttle(clientQuota: ClientQuota, quota: QuotaKey | null): number {
-    const byBytes = quota === null ? 0 : clientQuota.throttleTimeMs(quota);
+  #throttle(clientQuota: ClientQuota, quotaKey: QuotaKey | null): number {
+    const byBytes = quotaKey === null ? 0 : clientQuota.throttleTimeMs(quotaKey);
     const throttleTimeMs = Math.min(
       Math.max(byBytes, clientQuota.throttleTimeMs("request_percentage")),
       LIMITS.throttleTimeMsMax,

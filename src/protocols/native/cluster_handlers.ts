@@ -83,11 +83,11 @@ export async function handleOffsets(context: HandlerContext, payload: Uint8Array
 
 export async function handleClusterStatus({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   readPayload(payload, clusterStatusRequest);
-  const { moves, troubles, ...status } = await broker.placement.status();
+  const { moves, troubles: problems, ...status } = await broker.placement.status();
   return {
     ...status,
     moves: moves.map((move) => ({ ...move })),
-    problems: troubles.map((problem) => ({ ...problem })),
+    problems: problems.map((problem) => ({ ...problem })),
   };
 }
 

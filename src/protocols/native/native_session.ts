@@ -126,11 +126,11 @@ export class NativeSession {
       if (authError !== null && !PRE_AUTH_APIS.has(name)) throw authError;
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();
-      const { allowance } = this.#context.broker.security;
+      const { quota } = this.#context.broker.security;
       const task = () => this.#dispatch(name, payload, refCount);
-      const reply = await (PRE_AUTH_APIS.has(name) ? task() : runWithinQuota(allowance, task));
+      const reply = await (PRE_AUTH_APIS.has(name) ? task() : runWithinQuota(quota, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
-      return allowance.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
+      return quota.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
     } catch (thrown) {
       const error = asSentinelError(thrown);
       if (error.code === "internal") this.#context.onInternalError?.(error);
@@ -280,7 +280,7 @@ function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Arr
     kafkaError,
     retryable,
     ...(error.errors.length === 0 ? {} : { errors: error.errors.map(({ pointer, detail }) => ({ pointer, detail })) }),
-    ...(Object.keys(error.facts).length === 0 ? {} : { details: error.facts }),
+    ...(Object.keys(error.details).length === 0 ? {} : { details: error.details }),
   });
   return encodeFrame(ERROR_REPLY, correlationId, payload);
 }

@@ -133,7 +133,7 @@ export function writeMessage(message: Payload): Uint8Array {
   return writePayload({ version: PROTOCOL_VERSION, ...message });
 }
 
-const plainVoter = (founder: InitialVoter) => ({ ...founder, address: { ...founder.address } });
+const plainVoter = (voter: InitialVoter) => ({ ...voter, address: { ...voter.address } });
 
 /** The response to a successful join request. */
 export interface Joined {

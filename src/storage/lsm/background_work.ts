@@ -72,8 +72,8 @@ export class BackgroundWork {
 
   /** Starts a flush and a compaction if they are needed and not already running. */
   maybeSchedule(): void {
-    const { gate, isClosing, immutables } = this.#state;
-    if (gate.failure !== null || isClosing) return;
+    const { backgroundError, isClosing, immutables } = this.#state;
+    if (backgroundError.failure !== null || isClosing) return;
     if (immutables.length > 0) this.#flushing ??= this.#flushAll();
     this.#compacting ??= this.#compactAll();
   }
@@ -99,9 +99,9 @@ export class BackgroundWork {
 
   /** Flushes the immutable memtables and then the active one, during close. Throws if a flush fails. */
   async flushEverything(): Promise<void> {
-    const { immutables, memtable, wal, gate } = this.#state;
-    while (immutables.length > 0 && gate.failure === null) await this.#flush(immutables[0]!, false);
-    if (gate.failure !== null || memtable.isEmpty) return;
+    const { immutables, memtable, wal, backgroundError } = this.#state;
+    while (immutables.length > 0 && backgroundError.failure === null) await this.#flush(immutables[0]!, false);
+    if (backgroundError.failure !== null || memtable.isEmpty) return;
     memtable.freeze();
     await this.#flush(memtable, true);
     await wal.close();
@@ -131,11 +131,11 @@ export class BackgroundWork {
   // -- Flushing -----------------------------------------------------------------------------------------------------
 
   async #flushAll(): Promise<void> {
-    const { immutables, gate } = this.#state;
+    const { immutables, backgroundError } = this.#state;
     // Yield first, so that the caller continues before the flush starts.
     await Promise.resolve();
     try {
-      while (immutables.length > 0 && gate.failure === null && !this.#state.isClosing) {
+      while (immutables.length > 0 && backgroundError.failure === null && !this.#state.isClosing) {
         await this.#flush(immutables[0]!, false);
         this.flushError = null;
         this.progress.notifyAll();
@@ -154,12 +154,12 @@ export class BackgroundWork {
    */
   async #flush(memtable: Memtable, isActive: boolean): Promise<void> {
     const state = this.#state;
-    const { versions, immutables, location, snapshots, gate } = state;
+    const { versions, immutables, location, snapshots, backgroundError } = state;
     await state.initializeWrites();
     const added: PlacedTable[] = [];
     if (!memtable.isEmpty) {
       const onWritten = (bytes: number): void => this.#flushEstimator.recordProgress(bytes);
-      const context = { location, source: versions.source, snapshots, orFail: gate.orFail, onWritten };
+      const context = { location, source: versions.source, snapshots, orFail: backgroundError.orFail, onWritten };
       this.#flushEstimator.start(memtable.list.accountedBytes);
       try {
         added.push({ level: 0, meta: await flushMemtable(memtable, versions.newFileNumber(), context) });
@@ -179,7 +179,7 @@ export class BackgroundWork {
   async #compactAll(): Promise<void> {
     await Promise.resolve();
     try {
-      while (this.#state.gate.failure === null && !this.#state.isClosing) {
+      while (this.#state.backgroundError.failure === null && !this.#state.isClosing) {
         while (this.#dropping !== null) await this.#dropping;
         const compaction = pickCompaction(this.#state.versions.current, this.#state.settings, this.#pointers);
         if (compaction === null) break;
@@ -196,7 +196,7 @@ export class BackgroundWork {
   }
 
   async #compact(compaction: Compaction): Promise<void> {
-    const { versions, snapshots, location, gate, settings } = this.#state;
+    const { versions, snapshots, location, backgroundError, settings } = this.#state;
     const { level, inputs, overlapping } = compaction;
     this.#compactionInputs = [...inputs, ...overlapping];
     const version = versions.pin();
@@ -210,7 +210,7 @@ export class BackgroundWork {
         location,
         source: versions.source,
         snapshots,
-        orFail: gate.orFail,
+        orFail: backgroundError.orFail,
         tableBytes: settings.tableBytes,
         newFileNumber: () => versions.newFileNumber(),
         yieldAfter: (bytes) => {
@@ -234,9 +234,9 @@ export class BackgroundWork {
    * Returns the total size of the removed tables.
    */
   async dropTables(matches: (meta: TableMeta) => boolean): Promise<number> {
-    const { versions, gate, isClosing } = this.#state;
+    const { versions, backgroundError, isClosing } = this.#state;
     while (this.#dropping !== null) await this.#dropping;
-    if (gate.failure !== null || isClosing) return 0;
+    if (backgroundError.failure !== null || isClosing) return 0;
     const removed = versions.current.levels.flat().filter((table) =>
       matches(table.meta) && !this.#compactionInputs.includes(table)
     );
@@ -273,7 +273,12 @@ export class BackgroundWork {
       await state.versions.commit(change, state.assignedSequence, onInstalled);
     } catch (thrown) {
       // After a failed sync it is unknown whether the edit is durable, so keep the files and let recovery decide.
-      if (state.gate.failure === null) await this.#removeNew(change.added, change.removed.map(({ meta }) => meta));
+      if (state.backgroundError.failure === null) {
+        await this.#removeNew(
+          change.added,
+          change.removed.map(({ meta }) => meta),
+        );
+      }
       throw thrown;
     }
     await state.writeSyncPoint();
@@ -295,18 +300,18 @@ export class BackgroundWork {
   }
 
   #errorOf(thrown: unknown): SentinelError {
-    const { gate } = this.#state;
+    const { backgroundError } = this.#state;
     try {
-      return gate.appendError(thrown);
+      return backgroundError.appendError(thrown);
     } catch (rethrown) {
       // An assertion failure makes the store read-only, like a failed sync.
-      return gate.failure ?? (isSentinelError(rethrown) ? rethrown : gate.fail(rethrown));
+      return backgroundError.failure ?? (isSentinelError(rethrown) ? rethrown : backgroundError.fail(rethrown));
     }
   }
 
   #retryLater(): void {
-    const { gate, isClosing, location } = this.#state;
-    if (gate.failure !== null || isClosing) return;
+    const { backgroundError, isClosing, location } = this.#state;
+    if (backgroundError.failure !== null || isClosing) return;
     this.#cancelRetry?.();
     this.#cancelRetry = location.clock.after(LIMITS.lsmRetryMs, () => this.maybeSchedule());
   }

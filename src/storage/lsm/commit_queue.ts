@@ -55,7 +55,7 @@ export class CommitQueue {
   /** Whether a write can go into the WAL buffer and the memtable synchronously. */
   get canCommitNow(): boolean {
     const {
-      gate,
+      backgroundError,
       settings,
       memtable,
       wal,
@@ -65,7 +65,7 @@ export class CommitQueue {
     } = this.#state;
     return this.#running === null && writeInitializer.isDone && !this.#throttle.isActive &&
       !waitsForWal(settings.syncMode) &&
-      gate.failure === null &&
+      backgroundError.failure === null &&
       !isClosing &&
       !memtable.isFull(assignedSequence + 1) && wal.pendingBytes <= LIMITS.lsmLogPendingBytesMax &&
       (settings.syncMode === "none" || wal.endPosition - wal.syncedBytes <= LIMITS.lsmUnsyncedBytesMax);
@@ -88,8 +88,8 @@ export class CommitQueue {
 
   /** Queues a batch. The caller must not modify the batch until the promise settles. */
   enqueue(batch: WriteBatch): Promise<void> {
-    const { gate } = this.#state;
-    if (gate.failure !== null) return Promise.reject(gate.failure);
+    const { backgroundError } = this.#state;
+    if (backgroundError.failure !== null) return Promise.reject(backgroundError.failure);
     if (
       this.#waiting.length >= LIMITS.storeWaitingWritesMax ||
       (this.#waiting.length > 0 && this.#waitingBytes + batch.sizeBytes > LIMITS.storeWaitingBytesMax)
@@ -129,15 +129,15 @@ export class CommitQueue {
    * share one sync.
    */
   async sync(): Promise<void> {
-    const { settings, gate } = this.#state;
+    const { settings, backgroundError } = this.#state;
     const isAllWritten = settings.syncMode === "written" && this.#bufferedEnd <= this.#state.wal.writtenBytes;
     if (!isAllWritten) await this.idle();
     const { wal } = this.#state;
-    if (gate.failure !== null) throw gate.failure;
+    if (backgroundError.failure !== null) throw backgroundError.failure;
     try {
       await (isAllWritten ? wal.syncWritten() : wal.sync());
     } catch (thrown) {
-      throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+      throw wal.failure === null ? backgroundError.appendError(thrown) : backgroundError.fail(thrown);
     }
     this.#maybeWriteSyncPoint();
   }
@@ -149,7 +149,7 @@ export class CommitQueue {
         await this.#state.initializeWrites();
         if (this.#state.immutables.length < LIMITS.lsmImmutableMemtablesMax) return await this.#rotate();
         if (this.#background.flushError !== null) throw this.#background.flushError;
-        if (this.#state.gate.failure !== null) throw this.#state.gate.failure;
+        if (this.#state.backgroundError.failure !== null) throw this.#state.backgroundError.failure;
         await this.#background.next();
       }
     });
@@ -209,7 +209,7 @@ export class CommitQueue {
 
   async #commitGroup(group: readonly PendingWrite[]): Promise<void> {
     const state = this.#state;
-    const { wal, gate } = state;
+    const { wal, backgroundError } = state;
     const from = wal.endPosition;
     const timestamp = state.location.clock.nowMs();
     const firstSequences = group.map(({ batch }) => this.#append(batch, timestamp));
@@ -218,7 +218,7 @@ export class CommitQueue {
       try {
         await (syncMode === "always" ? wal.sync(from) : wal.write(from));
       } catch (thrown) {
-        throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+        throw wal.failure === null ? backgroundError.appendError(thrown) : backgroundError.fail(thrown);
       }
       if (syncMode === "always") this.#maybeWriteSyncPoint();
     }
@@ -252,8 +252,8 @@ export class CommitQueue {
     const state = this.#state;
     await state.initializeWrites();
     while (true) {
-      const { gate, wal, memtable, settings } = state;
-      if (gate.failure !== null) throw gate.failure;
+      const { backgroundError, wal, memtable, settings } = state;
+      if (backgroundError.failure !== null) throw backgroundError.failure;
       if (state.versions.current.levels[0]!.length >= LIMITS.lsmLevel0TablesMax) {
         if (this.#background.compactionError !== null) throw this.#background.compactionError;
         await this.#background.next();
@@ -270,18 +270,18 @@ export class CommitQueue {
   }
 
   async #runWalOperation(work: () => Promise<void>): Promise<void> {
-    const { gate, wal } = this.#state;
+    const { backgroundError, wal } = this.#state;
     try {
       await work();
     } catch (thrown) {
-      throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+      throw wal.failure === null ? backgroundError.appendError(thrown) : backgroundError.fail(thrown);
     }
   }
 
   /** Makes the active memtable immutable, and creates a new memtable with a new WAL. */
   async #rotate(): Promise<void> {
     const state = this.#state;
-    const { memtable, wal, location, gate, versions } = state;
+    const { memtable, wal, location, backgroundError, versions } = state;
     // In every sync mode, sync this WAL before the next one is written. Recovery can then treat any invalid record in
     // an older WAL as corruption rather than a torn write.
     await this.#runWalOperation(() => wal.sync());
@@ -289,9 +289,9 @@ export class CommitQueue {
     const header = { number, previousSequence: memtable.lastSequence };
     let next;
     try {
-      next = await createWal({ ...location, path: state.walPath(number) }, header, gate.orFail);
+      next = await createWal({ ...location, path: state.walPath(number) }, header, backgroundError.orFail);
     } catch (thrown) {
-      throw gate.failure ?? gate.appendError(thrown);
+      throw backgroundError.failure ?? backgroundError.appendError(thrown);
     }
     memtable.freeze();
     state.immutables.push(memtable);
@@ -317,35 +317,39 @@ export class CommitQueue {
    * If the write fails, its bytes stay buffered for the next attempt. Writers stall once the buffer exceeds its limit.
    */
   async #writeWal(): Promise<void> {
-    const { wal, gate } = this.#state;
+    const { wal, backgroundError } = this.#state;
     this.#isWriting = true;
     try {
       await wal.write();
     } catch (thrown) {
-      if (wal.failure !== null) gate.fail(thrown);
+      if (wal.failure !== null) backgroundError.fail(thrown);
     }
     this.#isWriting = false;
   }
 
   async #syncWal(): Promise<void> {
-    const { wal, gate, settings } = this.#state;
+    const { wal, backgroundError, settings } = this.#state;
     try {
       if (settings.syncMode === "none") await wal.write();
       else await wal.sync();
       this.#maybeWriteSyncPoint();
     } catch (thrown) {
-      if (wal.failure !== null) gate.fail(thrown);
+      if (wal.failure !== null) backgroundError.fail(thrown);
     }
     const { pendingBytes, endPosition, syncedBytes } = this.#state.wal;
     const isDone = settings.syncMode === "none" ? pendingBytes === 0 : endPosition === syncedBytes;
-    if (!isDone && gate.failure === null && !this.#state.isClosing && this.#cancelTimer === null) this.#startTimer();
+    if (!isDone && backgroundError.failure === null && !this.#state.isClosing && this.#cancelTimer === null) {
+      this.#startTimer();
+    }
   }
 
   /** Advances the recovery point to the synced position. Idle partitions share one write. */
   async checkpoint(): Promise<void> {
-    const { writeInitializer, wal, gate, isClosing } = this.#state;
+    const { writeInitializer, wal, backgroundError, isClosing } = this.#state;
     const position = `${wal.number} ${wal.syncedBytes}`;
-    if (!writeInitializer.isDone || isClosing || gate.failure !== null || position === this.#checkpointed) return;
+    if (!writeInitializer.isDone || isClosing || backgroundError.failure !== null || position === this.#checkpointed) {
+      return;
+    }
     this.#checkpointed = position;
     await this.#state.writeSyncPoint();
   }

@@ -16,7 +16,7 @@ export async function createLsmDirectory({ disk, directory }: LsmLocation): Prom
     parents.push(parentOf(missing));
   }
   if (parents.length === 0) return;
-  await disk.makeDirectory(directory);
+  await disk.createDirectory(directory);
   for (const parent of parents) await disk.syncDirectory(parent);
 }
 

@@ -83,7 +83,7 @@ export class LsmStore implements KeyValueStore {
     this.scrubbing = new LsmScrubber(state);
     this.#background = new BackgroundWork(state);
     this.#queue = new CommitQueue(state, this.#background);
-    state.gate.onFailure = () => this.#background.progress.notifyAll();
+    state.backgroundError.onFailure = () => this.#background.progress.notifyAll();
     this.#background.maybeSchedule();
   }
 
@@ -96,7 +96,7 @@ export class LsmStore implements KeyValueStore {
   }
 
   get failure(): SentinelError | null {
-    return this.#state.gate.failure;
+    return this.#state.backgroundError.failure;
   }
 
   /** The error of the last flush or compaction, or null if both succeeded. Failed work is retried. */
@@ -302,9 +302,9 @@ export class LsmStore implements KeyValueStore {
   async flush(): Promise<void> {
     this.#requireOpen();
     await this.#queue.rotateNow();
-    const { immutables, gate } = this.#state;
+    const { immutables, backgroundError } = this.#state;
     while (immutables.length > 0) {
-      if (gate.failure !== null) throw gate.failure;
+      if (backgroundError.failure !== null) throw backgroundError.failure;
       await this.#background.next();
       if (this.#background.flushError !== null) throw this.#background.flushError;
     }
@@ -347,21 +347,22 @@ export class LsmStore implements KeyValueStore {
   /** Flushes all memtables. If that fails, the WAL is still synced and the next recovery replays it. */
   async #close(): Promise<void> {
     const state = this.#state;
-    const { gate } = state;
+    const { backgroundError } = state;
     await this.#queue.idle();
     this.#queue.stopTimer();
     state.isClosing = true;
     await this.#background.stop();
-    const failureBefore = gate.failure;
+    const failureBefore = backgroundError.failure;
     try {
-      if (!state.writeInitializer.isDone) await gate.orFail(() => state.writeInitializer.restoreCleanMarker());
-      else {
-        if (gate.failure === null) await gate.orFail(() => state.wal.sync());
-        if (gate.failure === null) await this.#flushAtClose();
-        if (gate.failure === null) await state.writeSyncPoint({ clean: true });
+      if (!state.writeInitializer.isDone) {
+        await backgroundError.orFail(() => state.writeInitializer.restoreCleanMarker());
+      } else {
+        if (backgroundError.failure === null) await backgroundError.orFail(() => state.wal.sync());
+        if (backgroundError.failure === null) await this.#flushAtClose();
+        if (backgroundError.failure === null) await state.writeSyncPoint({ clean: true });
       }
     } catch {
-      // `gate` has recorded the error. The clean-shutdown marker is not written, so the next open runs crash recovery.
+      // `backgroundError` has recorded the error. The clean-shutdown marker is not written, so the next open runs crash recovery.
     }
     await state.wal.close();
     await state.versions.idle();
@@ -370,7 +371,7 @@ export class LsmStore implements KeyValueStore {
     await state.pointFile.close();
     await state.lock.release();
     // Writes that did not reach the disk must be reported.
-    if (failureBefore === null && gate.failure !== null) throw gate.failure;
+    if (failureBefore === null && backgroundError.failure !== null) throw backgroundError.failure;
   }
 
   async #flushAtClose(): Promise<void> {

@@ -83,7 +83,7 @@ interface LiveWal {
 class LsmRecovery {
   readonly #location: LsmLocation;
   readonly #settings: LsmOptions;
-  readonly #gate: BackgroundError;
+  readonly #backgroundError: BackgroundError;
   readonly #snapshots = new LiveSnapshots();
   #pointFile: SyncPointFile | null = null;
   #point: SyncPoint | null = null;
@@ -102,7 +102,7 @@ class LsmRecovery {
   constructor(location: LsmLocation, settings: LsmOptions) {
     this.#location = location;
     this.#settings = settings;
-    this.#gate = new BackgroundError(location.directory);
+    this.#backgroundError = new BackgroundError(location.directory);
   }
 
   async run(
@@ -131,7 +131,7 @@ class LsmRecovery {
         disk,
         source: { directory, identity, files, cache, counts: emptyTableCounts() },
         manifest,
-        orFail: this.#gate.orFail,
+        orFail: this.#backgroundError.orFail,
       },
       state,
     );
@@ -154,7 +154,12 @@ class LsmRecovery {
       lastSequence,
     };
     return {
-      recovered: { ...parts, snapshots: this.#snapshots, immutables: this.#memtables, gate: this.#gate },
+      recovered: {
+        ...parts,
+        snapshots: this.#snapshots,
+        immutables: this.#memtables,
+        backgroundError: this.#backgroundError,
+      },
       report: {
         tables: loaded.tables.length,
         records: this.#records,
@@ -348,7 +353,7 @@ class LsmRecovery {
     this.#memtables.push(this.#emptyMemtable(header, state.lastSequence));
     const path = `${directory}/${walFileName(number)}`;
     this.#wal = placeholderWal({ number, path });
-    return () => createWal({ ...this.#location, path }, header, this.#gate.orFail);
+    return () => createWal({ ...this.#location, path }, header, this.#backgroundError.orFail);
   }
 
   /**
@@ -373,7 +378,7 @@ class LsmRecovery {
     try {
       await writeInitializer.run();
     } catch (thrown) {
-      if (!isFull(thrown) || this.#gate.failure !== null) throw thrown;
+      if (!isFull(thrown) || this.#backgroundError.failure !== null) throw thrown;
     }
     return writeInitializer;
   }
@@ -404,10 +409,10 @@ class LsmRecovery {
   /** Rewrites the manifest. If the disk is full, reuses the existing one, so that the store can still be read. */
   async #storeManifest(manifest: Manifest, loaded: LoadedManifest, state: ManifestState): Promise<void> {
     try {
-      await manifest.rewrite(state, this.#gate.orFail);
+      await manifest.rewrite(state, this.#backgroundError.orFail);
     } catch (thrown) {
       if (!isFull(thrown) || loaded.generation === 0) throw thrown;
-      await manifest.resume(loaded, this.#gate.orFail);
+      await manifest.resume(loaded, this.#backgroundError.orFail);
     }
   }
 }

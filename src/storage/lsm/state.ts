@@ -44,7 +44,7 @@ export interface RecoveredLsm {
   readonly writeInitializer: WriteInitializer;
   /** The highest sequence number that may have been assigned. */
   readonly lastSequence: number;
-  readonly gate: BackgroundError;
+  readonly backgroundError: BackgroundError;
 }
 
 /** Records the first fatal error, which makes the store read-only. */
@@ -100,7 +100,7 @@ export class LsmState {
   readonly files: TableCache;
   readonly cache: BlockCache;
   readonly snapshots: LiveSnapshots;
-  readonly gate: BackgroundError;
+  readonly backgroundError: BackgroundError;
   /** Until initialization is done, nothing on disk changes and the WAL file may not exist. */
   readonly writeInitializer: WriteInitializer;
   /** Immutable memtables, oldest first. `CommitQueue` adds them and `BackgroundWork` removes them. */
@@ -125,7 +125,7 @@ export class LsmState {
     this.files = recovered.files;
     this.cache = recovered.cache;
     this.snapshots = recovered.snapshots;
-    this.gate = recovered.gate;
+    this.backgroundError = recovered.backgroundError;
     this.memtable = recovered.memtable;
     this.immutables = recovered.immutables;
     this.wal = recovered.wal;
@@ -140,13 +140,13 @@ export class LsmState {
     try {
       await this.writeInitializer.run();
     } catch (thrown) {
-      throw isFull(thrown) ? this.gate.appendError(thrown) : this.gate.fail(thrown);
+      throw isFull(thrown) ? this.backgroundError.appendError(thrown) : this.backgroundError.fail(thrown);
     }
   }
 
   /** Durably records the currently synced positions. Any failure other than a full disk is fatal. */
   async writeSyncPoint(options: { readonly clean?: boolean } = {}): Promise<void> {
-    await this.gate.orFail(() =>
+    await this.backgroundError.orFail(() =>
       deferIfDiskFull(() => this.pointFile.write(() => this.#point(options.clean ?? false)))
     );
   }

@@ -76,7 +76,7 @@ function isOldLogFile(name: string): boolean {
 export async function createLog(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
   const { disk, directory, identity } = location;
   const { startOffset, producers } = snapshot;
-  await disk.makeDirectory(directory);
+  await disk.createDirectory(directory);
   const segment = new Segment(disk, directory, startOffset);
   await segment.create();
   await segment.closeFile();

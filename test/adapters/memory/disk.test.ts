@@ -3,6 +3,6 @@ import { describeDisk } from "../../conformance/disk.ts";
 
 describeDisk("memory", async () => {
   const disk = memoryDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   return { disk, directory: "/data", [Symbol.asyncDispose]: () => Promise.resolve() };
 });

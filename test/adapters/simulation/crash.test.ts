@@ -19,7 +19,7 @@ interface Fixture {
 async function syncedFile(): Promise<Fixture> {
   const volume = new Volume();
   const disk = new SimulatedDisk(volume);
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   await disk.syncDirectory("/");
   const file = await disk.open("/data/file", "create");
   await file.writeAt(0, [pattern(0, 5_000)]);
@@ -137,7 +137,7 @@ test("crashAfterEffect kills the process after the effect and before the call re
   });
   const completed: string[] = [];
   const work = async (): Promise<void> => {
-    await disk.makeDirectory("/data");
+    await disk.createDirectory("/data");
     const file = await disk.open("/data/file", "create");
     completed.push("opened");
     await file.writeAt(0, [pattern(0, 10)]);

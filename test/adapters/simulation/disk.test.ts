@@ -6,7 +6,7 @@ import { describeDisk } from "../../conformance/disk.ts";
 const describe = (name: string, options: SimulatedDiskOptions): void =>
   describeDisk(name, async () => {
     const disk = new SimulatedDisk(new Volume(), options);
-    await disk.makeDirectory("/data");
+    await disk.createDirectory("/data");
     return { disk, directory: "/data", [Symbol.asyncDispose]: () => Promise.resolve() };
   });
 

@@ -12,6 +12,6 @@ describeDisk("simulation in virtual time", async () => {
   const timing = { cachedUs: 20, syncUs: 2_000, stallOneIn: 50, stallUs: 1_000_000 };
   const latency = new ScheduledLatency(scheduler, new SimulatedRandom(1).stream("disk"), timing);
   const disk = new SimulatedDisk(new Volume(), { latency, pieceBytesMax: 100_000 });
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   return { disk, directory: "/data", [Symbol.asyncDispose]: () => Promise.resolve() };
 });

@@ -15,7 +15,7 @@ function startListener(): { readonly completed: string[]; readonly parts: Return
   const { clock, disk } = parts.process;
   clock.after(1, () => completed.push("timer"));
   clock.after(2, () => completed.push("cancelled"))();
-  void disk.makeDirectory("/data").then(() => completed.push("disk"));
+  void disk.createDirectory("/data").then(() => completed.push("disk"));
   void parts.process.host.connect({ host: "nobody", port: 1 }).catch(() => completed.push("network"));
   return { completed, parts };
 }

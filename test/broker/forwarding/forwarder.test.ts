@@ -17,7 +17,7 @@ const LOST = new RpcError("The connection was closed", true);
 const UNSENT = new RpcError("Node 2 cannot be reached", false);
 const NOT_LEADER = new SentinelError("not_leader", "Node 3 is the leader of orders-0");
 const OUTCOME_UNKNOWN = new SentinelError("not_leader", "The leader of orders-0 changed", {
-  facts: { outcome: "unknown" },
+  details: { outcome: "unknown" },
 });
 
 /** Creates the forwarder of node 1. Its peers return `responses` in order, one per RPC. */
@@ -96,7 +96,7 @@ for (const [what, lost] of Object.entries({ "the response": LOST, "leadership": 
     await rejects(
       once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], NOT_IDEMPOTENT).result),
       (thrown: SentinelError) => {
-        deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
+        deepEqual([thrown.code, thrown.details], ["timed_out", { outcome: "unknown" }]);
         return true;
       },
     );

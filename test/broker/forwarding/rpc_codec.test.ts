@@ -53,11 +53,11 @@ test("RPC codec round-trips undefined and null results", () => {
 
 test("RPC codec preserves an error's code, message, field errors and details", () => {
   const errors = [{ pointer: "/records/0", detail: "no value" }];
-  const error = new SentinelError("offset_mismatch", "The next offset is 4", { errors, facts: { tail: 4 } });
+  const error = new SentinelError("offset_mismatch", "The next offset is 4", { errors, details: { tail: 4 } });
   const outcome = decodeRpcResponse(encodeRpcResponse({ error }));
   ok("error" in outcome && outcome.error instanceof SentinelError);
-  const { code, message, facts } = outcome.error;
-  deepEqual([code, message, outcome.error.errors, facts], [error.code, error.message, errors, { tail: 4 }]);
+  const { code, message, details } = outcome.error;
+  deepEqual([code, message, outcome.error.errors, details], [error.code, error.message, errors, { tail: 4 }]);
 });
 
 test("RPC codec decodes an unknown error code from a newer version as internal", () => {
@@ -70,7 +70,7 @@ test("RPC codec rejects malformed input only with invalid_request", () => {
   const written = [
     encodeRpcRequest({ method: "append", args: [...ARGS, batchOf(2)], metadataOffset: 12 }),
     encodeRpcResponse({ value: [batchOf(3), ...ARGS], metadataOffset: 5 }),
-    encodeRpcResponse({ error: new SentinelError("not_leader", "Node 2 leads", { facts: { leader: 2 } }) }),
+    encodeRpcResponse({ error: new SentinelError("not_leader", "Node 2 leads", { details: { leader: 2 } }) }),
   ];
   const random = new SeededRandom(1);
   let rejected = 0;

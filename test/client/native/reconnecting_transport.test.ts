@@ -17,7 +17,7 @@ test("ReconnectingTransport retries a throttled fetch after retryAfterMs, but no
     isConnected: true,
     request: (type) => {
       requestTypes.push(type);
-      const rejection = new SentinelError("overloaded", "quota exceeded", { facts: { retryAfterMs: 5_000 } });
+      const rejection = new SentinelError("overloaded", "quota exceeded", { details: { retryAfterMs: 5_000 } });
       return rejections-- > 0 ? Promise.reject(rejection) : Promise.resolve(payload);
     },
     close: () => {},

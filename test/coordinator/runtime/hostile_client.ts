@@ -18,7 +18,7 @@ export const PARTITIONS = 2;
 
 const INT32_MAX = 2 ** 31 - 1;
 const TEXTS = [
-  ...["", " ", "\0", "\ud800", "a\udc00", "\ufffd", "\ufeffa", '"\\\n', "__proto__", "fault", "*", "😀"],
+  ...["", " ", "\0", "\ud800", "a\udc00", "\ufffd", "\ufeffa", '"\\\n', "__proto__", "invalidReason", "*", "😀"],
   ...["x".repeat(255), "\x01".repeat(1_024), "é".repeat(512), "x".repeat(1_025), "x".repeat(4_096), "x".repeat(40_000)],
 ];
 const NUMBERS = [0, 1, -1, -2, 0.5, NaN, Infinity, -Infinity, INT32_MAX, 2 ** 31, 2 ** 53 - 1, 2 ** 53, 2 ** 63, 1e300];

@@ -17,7 +17,7 @@ const TEXT: InternalFormat<string> = {
   decode: ({ value }) => {
     if (value === null) return "tombstone";
     const text = new TextDecoder().decode(value);
-    if (text === "invalid") return { fault: "bad value" };
+    if (text === "invalid") return { invalidReason: "bad value" };
     return text === "unknown" ? null : text;
   },
 };

@@ -37,7 +37,7 @@ export type LsmEvent =
 /** Opens the store after creating its parent directory, as the broker does at each startup. */
 export async function openLsmStore(platform: Platform, settings: Partial<LsmOptions>): Promise<LsmStore> {
   const { disk, clock } = platform;
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   await disk.syncDirectory("/");
   return await LsmStore.open({ disk, clock, directory: LSM_PATH, identity: IDENTITY }, { ...SETTINGS, ...settings });
 }

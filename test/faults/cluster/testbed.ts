@@ -8,7 +8,7 @@ import { adminPasswords } from "../../../src/sasl/secret_file.ts";
 import { readSecretFile } from "../../../src/server/read_secret_file.ts";
 import { ROOT } from "../../../tools/paths.mjs";
 import { currentPlatform } from "../../adapters/current.ts";
-import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { ClusterProcesses } from "../../processes/cluster_processes.ts";
 import { type PeerProxies, TCP_TABLE } from "../../processes/peer_proxies.ts";
 import { type ProgramKind, sentinel } from "../../processes/sentinel_command.ts";
@@ -57,7 +57,7 @@ export async function openTestbed(
 ): Promise<Testbed> {
   const canPartition = network === "proxies";
   if (canPartition && !existsSync(TCP_TABLE)) throw new CannotRun(`${TCP_TABLE} does not exist`);
-  const { path } = cleanup.use(await makeTemporaryDirectory());
+  const { path } = cleanup.use(await createTemporaryDirectory());
   const other = kind === "deno" ? "bun" : "deno";
   const kinds = Array.from({ length: count }, (_, at): ProgramKind => isMixed && at === count - 1 ? other : kind);
   const disks: SmallDisk[] = [];

@@ -213,7 +213,7 @@ export const grpcCalls: FuzzTarget = {
             responses: { reserve: (bytes) => bytes, release: () => {}, waitForCapacity: () => null, change: () => {} },
             hold: (requestBytes, responseBytes) => void (heldBytes = requestBytes + responseBytes),
             mayRead: () => true,
-            untilRoom: () => Promise.resolve(),
+            waitForCapacity: () => Promise.resolve(),
           },
           onInternalError: (error) => void bugs.push(error.cause ?? error),
           onOutput: () => {},

@@ -104,7 +104,7 @@ export const kafkaDecoding: FuzzTarget = {
     const services: KafkaServices = {
       broker: {
         describeCluster: () => CLUSTER,
-        security: { allowed: () => [], allowance: UNLIMITED },
+        security: { allowed: () => [], quota: UNLIMITED },
       } as unknown as KafkaServices["broker"],
       clock: new ManualClock(),
       nodeId: 1,

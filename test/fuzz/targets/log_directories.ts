@@ -37,7 +37,7 @@ function withoutEpoch(bytes: Uint8Array): Uint8Array {
 /** Creates a log with several segments, after either a clean shutdown or a kill. */
 async function createTestLog(isClean: boolean): Promise<IntactLog> {
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   const log = await newLog(disk, SETTINGS);
   for (let seed = 0; seed < BATCHES; seed++) {
     log.appendAsLeader(batchOf(seed, { records: 2 }), seed < 6 ? 0 : 1);
@@ -80,7 +80,7 @@ export const logDirectories: FuzzTarget = {
         const { files, batches } = logs[which]!;
         const corruptFile = (input[1] ?? 0) % files.length;
         const disk = new FaultyDisk();
-        await disk.makeDirectory(DIRECTORY);
+        await disk.createDirectory(DIRECTORY);
         files.forEach(([name, bytes], at) =>
           disk.put(`${DIRECTORY}/${name}`, at === corruptFile ? input.slice(2) : bytes)
         );

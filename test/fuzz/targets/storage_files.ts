@@ -134,7 +134,7 @@ export const directoryFiles: FuzzTarget = {
     const created = await openDataDirectory(disk, random, "/data", 1);
     await storeIdentity(disk, "/data", created);
     await created.lock.release();
-    await disk.makeDirectory("/a");
+    await disk.createDirectory("/a");
     await storePartitionMetadata(disk, "/a", "AAAAAAAAAAAAAAAAAAAAAQ");
     const paths = ["/data/meta.properties", "/a/partition.metadata"] as const;
     const originals = paths.map((path) => disk.bytesOf(path).slice());

@@ -101,7 +101,7 @@ test("fetch() immediately returns per-partition errors for out-of-range offsets 
     "unknown_topic",
     "unknown_partition",
   ]);
-  assert.equal(fetched[1]!.error!.facts["tail"], 1);
+  assert.equal(fetched[1]!.error!.details["tail"], 1);
 });
 
 test("fetch() keeps waiting despite an unknown topic or partition, but returns immediately on other errors", async () => {

@@ -80,7 +80,7 @@ test("PartitionIndex lookups time out with key_index_behind and report the index
   clock.advance(50);
   await assert.rejects(late, (thrown) => {
     isCode("key_index_behind")(thrown);
-    assert.deepEqual((thrown as SentinelError).facts, { partition: 0, appliedOffset: 0, highWatermark: 1 });
+    assert.deepEqual((thrown as SentinelError).details, { partition: 0, appliedOffset: 0, highWatermark: 1 });
     return true;
   });
   await assert.rejects(find("a", 0), isCode("key_index_behind"));

@@ -73,7 +73,7 @@ class Fixture {
   }
 
   static async create(files: Fixture["files"], disk = new FaultyDisk(), clock = new ManualClock()): Promise<Fixture> {
-    await disk.makeDirectory("/data");
+    await disk.createDirectory("/data");
     const fixture = new Fixture(files, disk, clock);
     fixture.scrubber.start();
     return fixture;
@@ -191,7 +191,7 @@ test("Scrubber completes a pass if its checkpoint is unwritable, unreadable or i
   const future = { startedMs: 10 ** 15, coveredMs: 10 ** 15, isFinished: true, source: "", file: "" };
   for (const bytes of [new TextEncoder().encode("{"), encodeScrubCheckpoint(future), new Uint8Array(70_000)]) {
     const disk = new FaultyDisk();
-    await disk.makeDirectory("/data");
+    await disk.createDirectory("/data");
     disk.put(FILE, bytes);
     const fixture = await Fixture.create({ "a-0": ["1"] }, disk);
     await passTime(fixture.clock, 100, 120_000, () => fixture.counters.scrubPasses === 1);
@@ -199,7 +199,7 @@ test("Scrubber completes a pass if its checkpoint is unwritable, unreadable or i
     await fixture.stop();
   }
   const disk = new FaultyDisk();
-  await disk.makeDirectory("/data");
+  await disk.createDirectory("/data");
   disk.failNext("write", "no_space", { suffix: "scrub-checkpoint.tmp" });
   const fixture = await Fixture.create({ "a-0": ["1"] }, disk);
   await passTime(fixture.clock, 100, 120_000, () => fixture.counters.scrubPasses === 1);
@@ -225,7 +225,7 @@ test("Scrubber reports and counts each corrupt range once, and again after a rep
   assert.equal(errors.length, 3);
   assert.match(errors[0]!.message, /Corrupt file \/data\/a-0\/1 at position 7: bad/);
   assert.match(errors[2]!.message, /the file was rebuilt/);
-  assert.deepEqual(errors[0]!.facts, { file: "/data/a-0/1", position: 7 });
+  assert.deepEqual(errors[0]!.details, { file: "/data/a-0/1", position: 7 });
   clock.advance(7 * DAY_MS);
   await passTime(clock, 100, 120_000, () => counters.scrubPasses === 2);
   assert.equal(errors.length, 4);

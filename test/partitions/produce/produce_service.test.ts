@@ -112,7 +112,7 @@ test("produceRecords() with expectedOffset lets exactly one of several concurren
   assert.equal(tries.filter(({ status }) => status === "fulfilled").length, 1);
   for (const outcome of tries) {
     if (outcome.status === "rejected") {
-      assert.ok(hasCode("offset_mismatch")(outcome.reason) && outcome.reason.facts.tail === 2);
+      assert.ok(hasCode("offset_mismatch")(outcome.reason) && outcome.reason.details.tail === 2);
     }
   }
 });

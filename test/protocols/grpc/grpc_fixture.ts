@@ -56,10 +56,10 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
       get isFull() {
         return memory.isFull;
       },
-      responses: { handleFrame: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
+      responses: { reserve: (bytes) => bytes, release: () => {}, waitForCapacity: () => null, change: () => {} },
       hold: (requestBytes, responseBytes) => void (memory.heldBytes = requestBytes + responseBytes),
       mayRead: () => !memory.isFull,
-      untilRoom: () => new Promise((resolve) => memory.wake = resolve),
+      waitForCapacity: () => new Promise((resolve) => memory.wake = resolve),
     },
     onOutput: () => {},
     onProtocolError: (detail) => void protocolErrors.push(detail),

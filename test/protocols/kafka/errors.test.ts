@@ -25,6 +25,9 @@ test("toApiError truncates long messages, and reports internal errors without le
   equal(response.errorCode, -1);
   ok(!response.errorMessage.includes("secret"));
   ok(reported[0] instanceof TypeError);
-  equal(toApiError(new PlatformError("io", "read", "file"), () => reported.push(0)).errorCode, KAFKA_ERRORS.KAFKA_STORAGE_ERROR);
+  equal(
+    toApiError(new PlatformError("io", "read", "file"), () => reported.push(0)).errorCode,
+    KAFKA_ERRORS.KAFKA_STORAGE_ERROR,
+  );
   equal(reported.length, 1);
 });

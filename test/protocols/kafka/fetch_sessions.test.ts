@@ -90,7 +90,10 @@ test("fetch session repeats a partition's error, and resends its offsets once it
 test("fetch session survives INVALID_FETCH_SESSION_EPOCH and FETCH_SESSION_TOPIC_ID_ERROR", async () => {
   await using kafka = await open();
   const { sessionId } = await fetchSummary(kafka, request([[0, 0]], { sessionEpoch: 0 }));
-  equal((await fetchSummary(kafka, request([], { sessionId, sessionEpoch: 2 }))).errorCode, KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH);
+  equal(
+    (await fetchSummary(kafka, request([], { sessionId, sessionEpoch: 2 }))).errorCode,
+    KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH,
+  );
   const byId = await kafka.call(fetchApi, 13, request([], { sessionId, sessionEpoch: 1 }));
   equal(byId.errorCode, KAFKA_ERRORS.FETCH_SESSION_TOPIC_ID_ERROR);
   equal((await fetchSummary(kafka, request([], { sessionId, sessionEpoch: 1 }))).errorCode, 0);
@@ -102,7 +105,10 @@ test("fetch session is removed when the client closes it, replaces it or forgets
     (await fetchSummary(kafka, request([[0, 0]], { sessionId, sessionEpoch: 0 }))).sessionId;
   const first = await openSession();
   const second = await openSession(first);
-  equal((await fetchSummary(kafka, request([], { sessionId: first, sessionEpoch: 1 }))).errorCode, KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND);
+  equal(
+    (await fetchSummary(kafka, request([], { sessionId: first, sessionEpoch: 1 }))).errorCode,
+    KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND,
+  );
   const closed = await fetchSummary(kafka, request([[0, 0]], { sessionId: second, sessionEpoch: -1 }));
   deepEqual([closed.sessionId, closed.partitions.length], [0, 1]);
   const third = await openSession();
@@ -126,6 +132,9 @@ test("fetch session cache, when full, evicts only sessions that have been idle f
   kafka.clock.advance(60_001);
   notEqual(await openSession(), 0);
   equal((await fetchSummary(kafka, request([], { sessionId: first, sessionEpoch: 2 }))).errorCode, 0);
-  equal((await fetchSummary(kafka, request([], { sessionId: second, sessionEpoch: 1 }))).errorCode, KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND);
+  equal(
+    (await fetchSummary(kafka, request([], { sessionId: second, sessionEpoch: 1 }))).errorCode,
+    KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND,
+  );
   equal(kafka.fetchSessions.sessionCount, 2);
 });

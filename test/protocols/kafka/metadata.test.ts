@@ -55,9 +55,19 @@ test("partitionMetadata reports LEADER_NOT_AVAILABLE only without a leader or if
   };
   deepEqual(partitionMetadata(known), { ...expected, errorCode: 0, leaderId: 2 });
   deepEqual(partitionMetadata({ ...known, offline: "damaged" }), { ...expected, errorCode: 0, leaderId: 2 });
-  deepEqual(partitionMetadata({ ...known, leader: null }), { ...expected, errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE, leaderId: -1 });
+  deepEqual(partitionMetadata({ ...known, leader: null }), {
+    ...expected,
+    errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
+    leaderId: -1,
+  });
   const singleReplica = { ...known, replicas: [2], isr: [2], offline: "damaged" };
-  const leaderless = { errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE, leaderId: -1, replicaNodes: [2], isrNodes: [], offlineReplicas: [2] };
+  const leaderless = {
+    errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
+    leaderId: -1,
+    replicaNodes: [2],
+    isrNodes: [],
+    offlineReplicas: [2],
+  };
   deepEqual(partitionMetadata(singleReplica), { ...expected, ...leaderless });
 });
 

@@ -88,7 +88,10 @@ test("Produce accepts every compression codec, and zstd only from v7 on", async 
   for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
     equal(await errorOf(kafka, produceOne(await compressedBatchOf(codec, ["x", "y"])), 7), 0, codec);
   }
-  equal(await errorOf(kafka, produceOne(await compressedBatchOf("zstd", ["x"])), 6), KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE);
+  equal(
+    await errorOf(kafka, produceOne(await compressedBatchOf("zstd", ["x"])), 6),
+    KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE,
+  );
   const fetched = await fetchOne(kafka.broker, "orders");
   deepEqual(fetched.batches.map((batch) => [batch.codec, batch.baseOffset]), [
     ["gzip", 0],
@@ -200,7 +203,10 @@ test("Produce rejects writes to internal topics with INVALID_TOPIC_EXCEPTION", a
   await using kafka = await openKafka();
   // FindCoordinator creates the __consumer_offsets topic.
   await kafka.call(findCoordinatorApi, 0, { key: "group", coordinatorKeys: [] });
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "__consumer_offsets")), KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION);
+  equal(
+    await errorOf(kafka, produceOne(batchOf(["a"]), -1, "__consumer_offsets")),
+    KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION,
+  );
 });
 
 test("Produce appends pipelined requests in order", async () => {

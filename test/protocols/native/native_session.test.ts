@@ -470,7 +470,7 @@ test("NativeSession cancels a waiting getByKey when the connection closes", asyn
   broker.lookUp = ({ onWait }) =>
     new Promise((_, reject) => {
       waits += 1;
-      onWait!(() => reject(new SentinelError("key_index_behind", "ended", { facts: { appliedOffset: 3 } })));
+      onWait!(() => reject(new SentinelError("key_index_behind", "ended", { details: { appliedOffset: 3 } })));
     });
   const first = call("getByKey", { topic: "tables", key: bytes("k") });
   equal(waits, 1);

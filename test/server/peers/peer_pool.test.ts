@@ -193,7 +193,7 @@ test("PeerPool.close() is idempotent and the peers detect it immediately", async
 test("PeerPool dials an unlisted peer at the address in its hello", async () => {
   const world = new PeerWorld();
   const [one] = await world.form(LIST);
-  const known = one!.node.founders.filter(({ id }) => id !== 3);
+  const known = one!.node.initialVoters.filter(({ id }) => id !== 3);
   one!.node.setNodes(known);
   await world.pass(2_000);
   // Replaying older metadata must not close the connection again.

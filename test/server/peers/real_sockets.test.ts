@@ -15,7 +15,7 @@ import { bytesOf, RecordingPeer, textOf } from "./recording_peer.ts";
 async function platformWith(secret: string | null): Promise<Platform> {
   const disk = memoryDisk();
   if (secret !== null) {
-    await disk.makeDirectory("/");
+    await disk.createDirectory("/");
     const file = await disk.open("/secret", "create");
     await file.writeAt(0, [bytesOf(secret)]);
     await file.close();

@@ -93,7 +93,7 @@ test("compaction: a corrupt batch aborts the pass, names the file and changes no
   await assert.rejects(
     compact(log),
     (thrown: unknown) =>
-      thrown instanceof SentinelError && thrown.code === "storage_error" && thrown.facts["file"] === segmentPath(1),
+      thrown instanceof SentinelError && thrown.code === "storage_error" && thrown.details["file"] === segmentPath(1),
   );
   assert.deepEqual(await disk.list(DIRECTORY), before);
   assert.equal(log.failure, null);
@@ -128,7 +128,7 @@ test("compaction: a gap that it did not create is corruption, in both uncompacte
       } finally {
         await opened.close();
       }
-    }, (thrown: unknown) => thrown instanceof SentinelError && thrown.facts["file"] === segmentPath(base));
+    }, (thrown: unknown) => thrown instanceof SentinelError && thrown.details["file"] === segmentPath(base));
   }
 });
 

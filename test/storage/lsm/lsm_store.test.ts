@@ -3,7 +3,7 @@ import { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
 import type { SyncMode } from "../../../src/storage/lsm/options.ts";
 import { describeKeyValueStore } from "../../conformance/key_value_store.ts";
 import { currentPlatform } from "../../adapters/current.ts";
-import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { LSM_IDENTITY, openLsmStore, SMALL_LSM_OPTIONS } from "../lsm_fixture.ts";
 
 for (const syncMode of ["none", "batch", "written", "always"] as const satisfies readonly SyncMode[]) {
@@ -14,7 +14,7 @@ for (const syncMode of ["none", "batch", "written", "always"] as const satisfies
 }
 
 describeKeyValueStore("LsmStore on files", async () => {
-  const directory = await makeTemporaryDirectory();
+  const directory = await createTemporaryDirectory();
   const { disk, clock } = currentPlatform();
   const location = { disk, clock, directory: `${directory.path}/tree`, identity: LSM_IDENTITY };
   const store = await LsmStore.open(location, { ...SMALL_LSM_OPTIONS, syncMode: "always" });

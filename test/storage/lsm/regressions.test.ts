@@ -427,7 +427,7 @@ test("LsmStore rejects all writes after a failed sync, and durable data survives
 
 test("LsmStore.open() rejects a directory of format version 0 and names the file", async () => {
   const disk = new FaultyDisk();
-  await disk.makeDirectory(LSM_DIRECTORY);
+  await disk.createDirectory(LSM_DIRECTORY);
   disk.put(`${LSM_DIRECTORY}/wal.log`, bytesOf("x"));
   await assert.rejects(
     LsmStore.open(lsmLocation(disk)),

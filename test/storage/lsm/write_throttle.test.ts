@@ -37,7 +37,7 @@ async function fill(): Promise<{ readonly waitsMs: number[]; readonly level0Max:
   await drive(
     scheduler,
     (async () => {
-      await disk.makeDirectory("/data");
+      await disk.createDirectory("/data");
       const store = await LsmStore.open({ disk, clock, directory: "/data/tree", identity: new Uint8Array(16) }, {
         memtableBytes: 128 * KIBIBYTE,
         levelBytesBase: 512 * KIBIBYTE,

@@ -10,7 +10,7 @@ import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk } from "../../adapters/current.ts";
-import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { deepTest } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
@@ -80,7 +80,7 @@ test("recovery: reads little of a log that has a record with a far-future timest
 });
 
 deepTest("PartitionLog: syncs without a request to limit the tail that recovery must rewrite", async () => {
-  await using directory = await makeTemporaryDirectory();
+  await using directory = await createTemporaryDirectory();
   const disk = currentDisk();
   const location = { disk, clock: new ManualClock(), directory: join(directory.path, "orders-0"), identity: IDENTITY };
   await createLog(location);

@@ -43,7 +43,7 @@ async function assertCorrupt(disk: FaultyDisk, file: string, settings = SMALL): 
   }
   assert.ok(error instanceof SentinelError && error.code === "storage_error", `expected corruption, got ${error}`);
   assert.ok(error.message.includes(file), error.message);
-  assert.ok(typeof error.facts["position"] === "number");
+  assert.ok(typeof error.details["position"] === "number");
   assert.deepEqual(logs.map((path) => disk.bytesOf(path).join()), before);
   return error;
 }

@@ -5,7 +5,7 @@ import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk, currentRuntime } from "../../adapters/current.ts";
-import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
+import { createTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { describePartitionLog, type LogUnderTest } from "../../conformance/partition_log.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { IDENTITY, own, SETTINGS } from "../log_fixture.ts";
@@ -35,7 +35,7 @@ async function createTestLog(
 describePartitionLog("segments in memory", () => createTestLog(memoryDisk(), "/data", 0, 200));
 describePartitionLog("segments in memory with a tail cache", () => createTestLog(memoryDisk(), "/data", 600, 0));
 describePartitionLog(`segments on ${currentRuntime}'s disk`, async () => {
-  const directory = await makeTemporaryDirectory();
+  const directory = await createTemporaryDirectory();
   const created = await createTestLog(currentDisk(), directory.path, 0, 4_096);
   return {
     ...created,

@@ -25,26 +25,29 @@ export function encodeLeaseRecord(
   return { key, value: ENCODER.encode(JSON.stringify(stored)) };
 }
 
-export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array | null): LeaseRecord | { readonly fault: string } {
+export function decodeLeaseRecord(
+  key: Uint8Array,
+  value: Uint8Array | null,
+): LeaseRecord | { readonly invalidReason: string } {
   const keyParts = parse(key);
-  if (!Array.isArray(keyParts)) return { fault: "The lease key is not a JSON array" };
+  if (!Array.isArray(keyParts)) return { invalidReason: "The lease key is not a JSON array" };
   const [group, topic, partition, generation] = keyParts as unknown[];
   if (typeof group !== "string" || typeof topic !== "string" || !isCount(partition)) {
-    return { fault: "The lease key has an invalid group, topic or partition" };
+    return { invalidReason: "The lease key has an invalid group, topic or partition" };
   }
   const content = value === null ? null : parse(value);
   if (value !== null && (typeof content !== "object" || content === null)) {
-    return { fault: "The lease value is not a JSON object" };
+    return { invalidReason: "The lease value is not a JSON object" };
   }
   const fields = content as Record<string, unknown> | null;
   if (keyParts.length === 3) {
     const stored = fields === null ? null : leasedPartitionOf(fields);
-    if (stored === undefined) return { fault: "The state of a leased partition has an invalid field" };
+    if (stored === undefined) return { invalidReason: "The state of a leased partition has an invalid field" };
     return { type: "leased partition", group, topic, partition, value: stored };
   }
-  if (!isCount(generation)) return { fault: "The lease key has an invalid generation" };
+  if (!isCount(generation)) return { invalidReason: "The lease key has an invalid generation" };
   const stored = fields === null ? null : leaseOf(fields);
-  if (stored === undefined) return { fault: `Lease ${generation} has an invalid field` };
+  if (stored === undefined) return { invalidReason: `Lease ${generation} has an invalid field` };
   return { type: "lease", group, topic, partition, generation, value: stored };
 }
 

@@ -36,7 +36,7 @@ export const fetchHandler = defineHandler(fetchApi, {
     }
     const plan = planOf(request, context);
     if (isFetchPlanError(plan)) return { errorCode: plan.errorCode, responses: [] };
-    if (context.broker.security.allowance.throttleTimeMs("consumer_byte_rate") === 0) {
+    if (context.broker.security.quota.throttleTimeMs("consumer_byte_rate") === 0) {
       return fetchPlanned(request, plan, context);
     }
     // Like Kafka, send a throttled client an empty response, with a session id only if the session already existed.

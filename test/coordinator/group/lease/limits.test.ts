@@ -72,7 +72,7 @@ test("decodeLeaseRecord round-trips valid records and rejects invalid ones", () 
     ]
   ) {
     const decoded = decodeLeaseRecord(bytes(badKey), bytes(badValue));
-    assert.ok("fault" in decoded, `${JSON.stringify([badKey, badValue])} was accepted`);
+    assert.ok("invalidReason" in decoded, `${JSON.stringify([badKey, badValue])} was accepted`);
   }
 });
 

@@ -89,9 +89,21 @@ test("DescribeClientQuotas rejects invalid filters with Kafka's messages", async
     [[["", 0, "bob"]], KAFKA_ERRORS.INVALID_REQUEST, "Invalid empty entity type."],
     [[["user", KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "bob"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown match type 3"],
     [[["user", -1, "bob"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown match type -1"],
-    [[["user", 0, null]], KAFKA_ERRORS.INVALID_REQUEST, "Request specified MATCH_TYPE_EXACT, but set match string to null."],
-    [[["user", 1, "bob"]], KAFKA_ERRORS.INVALID_REQUEST, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string."],
-    [[["user", 2, "bob"]], KAFKA_ERRORS.INVALID_REQUEST, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string."],
+    [
+      [["user", 0, null]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Request specified MATCH_TYPE_EXACT, but set match string to null.",
+    ],
+    [
+      [["user", 1, "bob"]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.",
+    ],
+    [
+      [["user", 2, "bob"]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.",
+    ],
     [
       [["user", 0, "bob"], ["user", 1, null]],
       KAFKA_ERRORS.INVALID_REQUEST,
@@ -124,7 +136,9 @@ test("AlterClientQuotas rejects invalid and unsupported quotas", async () => {
     [{ user: "a" }, ["producer_byte_rate", 1.5], "producer_byte_rate cannot be a fractional value."],
     [{ user: "a" }, ["producer_byte_rate", Infinity], "producer_byte_rate cannot be a fractional value."],
   ];
-  for (const [entity, operation, text] of invalid) deepEqual(await alter(session, entity, [operation]), [KAFKA_ERRORS.INVALID_REQUEST, text]);
+  for (const [entity, operation, text] of invalid) {
+    deepEqual(await alter(session, entity, [operation]), [KAFKA_ERRORS.INVALID_REQUEST, text]);
+  }
   const [code] = await alter(session, { user: "a".repeat(LIMITS.userNameCharsMax + 1) }, [["producer_byte_rate", 1]]);
   equal(code, 42);
   deepEqual(session.broker.security.quotas(), []);
@@ -193,7 +207,7 @@ test("request_percentage quota throttles requests to any API", async () => {
     (await call(describeClientQuotasApi, 1, { components: [], strict: false })).throttleTimeMs;
   await broker.security.alterQuotas([{ clientId: null, limits: { request_percentage: 50 } }]);
   equal(await throttleTimeMs(), 0);
-  anonymous.withClientId("test").security.allowance.work(() => clock.advance(6_000));
+  anonymous.withClientId("test").security.quota.work(() => clock.advance(6_000));
   equal(await throttleTimeMs(), 2_000);
 });
 

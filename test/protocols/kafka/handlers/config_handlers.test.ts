@@ -219,9 +219,21 @@ test("IncrementalAlterConfigs rejects invalid changes with Kafka's messages and 
   const notList = (verb: string, name: string) => `Can't ${verb} to key ${name} because its type is not LIST.`;
   const dynamic = (names: string) => `Cannot update these configs dynamically: [${names}]`;
   const invalid: readonly (readonly [number, string, readonly Config[], number, string])[] = [
-    [TOPIC, "none", [["retention.ms", SET!, "5"]], KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."],
+    [
+      TOPIC,
+      "none",
+      [["retention.ms", SET!, "5"]],
+      KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+      "The topic 'none' does not exist.",
+    ],
     [TOPIC, "none", [], KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."],
-    [TOPIC, "", [["retention.ms", SET!, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Default topic resources are not allowed."],
+    [
+      TOPIC,
+      "",
+      [["retention.ms", SET!, "5"]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Default topic resources are not allowed.",
+    ],
     [
       TOPIC,
       "a b",
@@ -237,7 +249,13 @@ test("IncrementalAlterConfigs rejects invalid changes with Kafka's messages and 
       KAFKA_ERRORS.INVALID_CONFIG,
       "Invalid value x for configuration retention.ms: Not a number of type LONG",
     ],
-    [TOPIC, "orders", [["retention.ms", SET!, null]], KAFKA_ERRORS.INVALID_REQUEST, "Null value not supported for : retention.ms"],
+    [
+      TOPIC,
+      "orders",
+      [["retention.ms", SET!, null]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Null value not supported for : retention.ms",
+    ],
     [
       TOPIC,
       "none",
@@ -246,10 +264,22 @@ test("IncrementalAlterConfigs rejects invalid changes with Kafka's messages and 
       "Null value not supported for : retention.ms, segment.ms",
     ],
     [TOPIC, "orders", [["retention.ms", APPEND!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("APPEND", "retention.ms")],
-    [TOPIC, "none", [["retention.ms", SUBTRACT!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("SUBTRACT", "retention.ms")],
+    [
+      TOPIC,
+      "none",
+      [["retention.ms", SUBTRACT!, "5"]],
+      KAFKA_ERRORS.INVALID_CONFIG,
+      notList("SUBTRACT", "retention.ms"),
+    ],
     [TOPIC, "orders", [["no.such", APPEND!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("APPEND", "no.such")],
     [TOPIC, "orders", [["retention.ms", 4, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown operation 4 on retention.ms"],
-    [TOPIC, "orders", [["retention.ms", -1, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown operation -1 on retention.ms"],
+    [
+      TOPIC,
+      "orders",
+      [["retention.ms", -1, "5"]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      "Unknown operation -1 on retention.ms",
+    ],
     [
       TOPIC,
       "none",
@@ -257,7 +287,13 @@ test("IncrementalAlterConfigs rejects invalid changes with Kafka's messages and 
       KAFKA_ERRORS.INVALID_REQUEST,
       "Error due to duplicate config keys",
     ],
-    [BROKER, "1", [["num.partitions", SET!, "5"], ["broker.id", SET!, "1"]], KAFKA_ERRORS.INVALID_REQUEST, dynamic("num.partitions, broker.id")],
+    [
+      BROKER,
+      "1",
+      [["num.partitions", SET!, "5"], ["broker.id", SET!, "1"]],
+      KAFKA_ERRORS.INVALID_REQUEST,
+      dynamic("num.partitions, broker.id"),
+    ],
     [BROKER, "", [["num.partitions", SET!, "5"]], KAFKA_ERRORS.INVALID_REQUEST, dynamic("num.partitions")],
     [BROKER, "7", [], KAFKA_ERRORS.INVALID_REQUEST, "Unexpected broker id, expected 1, but received 7"],
     [BROKER, "x", [], KAFKA_ERRORS.INVALID_REQUEST, "Node id must be an integer, but it is: x"],
@@ -323,9 +359,18 @@ test("AlterConfigs replaces a topic's entire config, in every version", async ()
   deepEqual(session.broker.describeTopic("orders")!.config, { "retention.ms": "7" });
   deepEqual(await replace(1, []), [0, null]);
   deepEqual(session.broker.describeTopic("orders")!.config, {});
-  deepEqual(await replace(1, [{ name: "segment.ms", value: null }]), [KAFKA_ERRORS.INVALID_REQUEST, "Null value not supported for : segment.ms"]);
-  deepEqual(await replace(1, [{ name: "no.such", value: "1" }]), [KAFKA_ERRORS.INVALID_CONFIG, "Unknown topic config name: no.such"]);
-  deepEqual(await replace(1, [], "none"), [KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."]);
+  deepEqual(await replace(1, [{ name: "segment.ms", value: null }]), [
+    KAFKA_ERRORS.INVALID_REQUEST,
+    "Null value not supported for : segment.ms",
+  ]);
+  deepEqual(await replace(1, [{ name: "no.such", value: "1" }]), [
+    KAFKA_ERRORS.INVALID_CONFIG,
+    "Unknown topic config name: no.such",
+  ]);
+  deepEqual(await replace(1, [], "none"), [
+    KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+    "The topic 'none' does not exist.",
+  ]);
 });
 
 test("AlterConfigs rejects loggers and read-only broker configs", async () => {
@@ -337,7 +382,10 @@ test("AlterConfigs rejects loggers and read-only broker configs", async () => {
     return [responses[0]!.errorCode, responses[0]!.errorMessage];
   };
   deepEqual(await replace(LOGGER, "root"), [KAFKA_ERRORS.INVALID_REQUEST, "Unknown resource type 8"]);
-  deepEqual(await replace(BROKER, "num.partitions"), [KAFKA_ERRORS.INVALID_REQUEST, "Cannot update these configs dynamically: [num.partitions]"]);
+  deepEqual(await replace(BROKER, "num.partitions"), [
+    KAFKA_ERRORS.INVALID_REQUEST,
+    "Cannot update these configs dynamically: [num.partitions]",
+  ]);
   deepEqual(await replace(BROKER), [0, null]);
 });
 

@@ -251,7 +251,10 @@ test("JoinGroup returns NOT_COORDINATOR if the connection closes while it waits,
   const waiting = call(second, joinGroupApi, 9, { ...JOIN, memberId: otherId });
   second.endWaits();
   assert.equal((await waiting).errorCode, KAFKA_ERRORS.NOT_COORDINATOR);
-  assert.equal((await call(first, heartbeatApi, 4, { groupId: "g", generationId, memberId })).errorCode, KAFKA_ERRORS.REBALANCE_IN_PROGRESS);
+  assert.equal(
+    (await call(first, heartbeatApi, 4, { groupId: "g", generationId, memberId })).errorCode,
+    KAFKA_ERRORS.REBALANCE_IN_PROGRESS,
+  );
   const again = await call(first, joinGroupApi, 9, { ...JOIN, memberId });
   assert.deepEqual(again.members.map((member) => member.memberId), [memberId, otherId]);
   const synced = await call(session(), syncGroupApi, 5, { groupId: "g", generationId: 1, memberId, assignments: [] });

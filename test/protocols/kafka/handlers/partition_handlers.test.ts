@@ -84,7 +84,11 @@ test("DeleteRecords returns KAFKA_STORAGE_ERROR for an offline partition", async
   await using session = await openAdminSession({}, crashed);
   const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, offset: 0 }] }];
   const response = await session.call(deleteRecordsApi, 2, { topics, timeoutMs: 1_000 });
-  deepEqual(response.topics[0]!.partitions, [{ partitionIndex: 0, lowWatermark: -1, errorCode: KAFKA_ERRORS.KAFKA_STORAGE_ERROR }]);
+  deepEqual(response.topics[0]!.partitions, [{
+    partitionIndex: 0,
+    lowWatermark: -1,
+    errorCode: KAFKA_ERRORS.KAFKA_STORAGE_ERROR,
+  }]);
   deepEqual(session.internal, []);
 });
 
@@ -153,11 +157,26 @@ test("ElectLeaders returns ELECTION_NOT_NEEDED on a single node, in every versio
         partitionResult: [
           { partitionId: 0, errorCode: KAFKA_ERRORS.ELECTION_NOT_NEEDED, errorMessage: notNeeded },
           { partitionId: 0, errorCode: KAFKA_ERRORS.ELECTION_NOT_NEEDED, errorMessage: notNeeded },
-          { partitionId: 9, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "No such partition as orders-9" },
-          { partitionId: -1, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "No such partition as orders--1" },
+          {
+            partitionId: 9,
+            errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+            errorMessage: "No such partition as orders-9",
+          },
+          {
+            partitionId: -1,
+            errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+            errorMessage: "No such partition as orders--1",
+          },
         ],
       },
-      { topic: "none", partitionResult: [{ partitionId: 0, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "No such topic as none" }] },
+      {
+        topic: "none",
+        partitionResult: [{
+          partitionId: 0,
+          errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+          errorMessage: "No such topic as none",
+        }],
+      },
     ]]);
     const all = await session.call(electLeadersApi, version, { electionType: 0, topicPartitions: null });
     deepEqual(all.replicaElectionResults, [{ topic: "orders", partitionResult: [] }]);
@@ -221,10 +240,19 @@ test("AlterPartitionReassignments accepts the current replicas and rejects inval
       KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
       `${includes} broker 2, but no such broker is registered.`,
     ]);
-    deepEqual(await reassign(version, "orders", 0, []), [KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, `${includes} an empty replica list.`]);
+    deepEqual(await reassign(version, "orders", 0, []), [
+      KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT,
+      `${includes} an empty replica list.`,
+    ]);
     deepEqual(await reassign(version, "orders", 0, null), [KAFKA_ERRORS.NO_REASSIGNMENT_IN_PROGRESS, null]);
-    deepEqual(await reassign(version, "orders", 1, [1]), [KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find partition orders:1."]);
-    deepEqual(await reassign(version, "none", 0, [1]), [KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find a topic named none."]);
+    deepEqual(await reassign(version, "orders", 1, [1]), [
+      KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+      "Unable to find partition orders:1.",
+    ]);
+    deepEqual(await reassign(version, "none", 0, [1]), [
+      KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+      "Unable to find a topic named none.",
+    ]);
   }
 });
 

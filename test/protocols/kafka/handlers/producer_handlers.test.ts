@@ -96,12 +96,22 @@ test("DescribeProducers returns each partition's producers or its error", async 
       name: "orders",
       partitions: [
         { partitionIndex: 1, errorCode: 0, errorMessage: null, activeProducers: [producer] },
-        { partitionIndex: 9, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "orders-9 does not exist", activeProducers: [] },
+        {
+          partitionIndex: 9,
+          errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+          errorMessage: "orders-9 does not exist",
+          activeProducers: [],
+        },
       ],
     },
     {
       name: "none",
-      partitions: [{ partitionIndex: 0, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "none-0 does not exist", activeProducers: [] }],
+      partitions: [{
+        partitionIndex: 0,
+        errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+        errorMessage: "none-0 does not exist",
+        activeProducers: [],
+      }],
     },
   ]);
 });
