@@ -1,37 +1,37 @@
-/** Bugs that compaction can have. */
+/** Mutants of log compaction. */
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SWAP = "src/storage/segments/swap_compacted.ts";
 
 export const COMPACTION_MUTANTS: readonly Mutant[] = [
-  mutant("a compacted segment not synced before it takes its place", "compact", [
+  mutant("compacted segment not synced before the swap", "compact", [
     "src/storage/segments/segment_compaction.ts",
     `    await this.#file!.sync();\n`,
     ``,
   ]),
-  mutant("a compacted segment's name not synced before the checkpoint names it", "compact", [
+  mutant("no directory fsync before the checkpoint lists a compacted segment", "compact", [
     SWAP,
     `    await disk.rename(written.path, swapPath);
     await disk.syncDirectory(directory);`,
     `    await disk.rename(written.path, swapPath);`,
   ]),
-  mutant("a compacted segment takes its place before the checkpoint names it", "compact", [
+  mutant("compacted segment swapped in before the checkpoint lists it", "compact", [
     SWAP,
     `    await storeOrFail(storage, { compactedOffset, segments: compactedOf(after) }, hooks);\n`,
     ``,
   ]),
-  mutant("sources removed before the checkpoint names what replaces them", "compact", [
+  mutant("source segments deleted before the checkpoint lists their replacement", "compact", [
     SWAP,
     `    const after = [`,
     `    await removeSources(disk, directory, sources.map(({ baseOffset }) => baseOffset));
     const after = [`,
   ]),
-  mutant("a swap that the checkpoint names is rolled back by a start", "compact", [
+  mutant("recovery rolls back a checkpointed swap", "compact", [
     SWAP,
     `if (parsed.suffix === "swap" && compacted !== undefined &&`,
     `if (parsed.suffix === "cleaned" && compacted !== undefined &&`,
   ]),
-  mutant("sources not gone for good before the compacted segment has its name", "compact", [
+  mutant("deletion of source segments not synced before the final rename", "compact", [
     SWAP,
     `  }
   await disk.syncDirectory(directory);
@@ -39,27 +39,27 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     `  }
 }`,
   ]),
-  mutant("the older recovery point still names a segment that compaction takes", "compact", [
+  mutant("older recovery point slot still refers to a segment being compacted", "compact", [
     "src/storage/compaction/log_compactor.ts",
     `      await log.prepare(plan.segments.at(-1)!.endOffset);\n`,
     ``,
   ]),
-  mutant("a tombstone dropped before its time", "compact", [
+  mutant("tombstone dropped before its delete horizon", "compact", [
     "src/storage/compaction/filter_batch.ts",
     `horizonMs !== null && nowMs >= horizonMs`,
     `nowMs >= 0`,
   ]),
-  mutant("a record above the high watermark supersedes one below it", "compact", [
+  mutant("record above the high watermark supersedes a committed record", "compact", [
     "src/storage/compaction/compaction_plan.ts",
     `    if (segment.endOffset > bounds.upTo) break;\n`,
     ``,
   ]),
-  mutant("records beyond a full key map dropped", "compact", [
+  mutant("records missing from a full offset map are dropped", "compact", [
     "src/storage/compaction/filter_batch.ts",
     `!keys.isSuperseded(cursor.bytes, keyStart, keyStart + keyBytes, offset)`,
     `keys.get(cursor.bytes, keyStart, keyStart + keyBytes) === offset`,
   ]),
-  mutant("a compacted segment's gaps taken as they are", "test/storage/compaction/compaction.test.ts", [
+  mutant("compacted segment not validated against the checkpoint", "test/storage/compaction/compaction.test.ts", [
     "src/storage/segments/check_segment.ts",
     `const matchesCheckpoint = compacted !== null && summary.matches(compacted);`,
     `const matchesCheckpoint = true;`,

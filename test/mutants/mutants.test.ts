@@ -6,10 +6,10 @@ import { MUTANTS } from "./mutants.ts";
 import { findMutant, mutatedFiles } from "./run_mutant.ts";
 
 const QUICK_MUTANTS: readonly string[] = [
-  "a run's id not stored before its first write",
-  "a failed write's bytes not cut back",
+  "boot id not persisted before the first write",
+  "failed write not truncated",
   "recovery point not synced",
-  "replicas: a vote is sent before it is stored",
+  "replicas: a vote is sent before it is persisted",
 ];
 const SELECTED = bySize([], QUICK_MUTANTS, MUTANTS.map(({ name }) => name));
 /** Each mutant must be detected within this many seeds. */

@@ -1,6 +1,6 @@
 /**
- * Bugs that a log can have, each as a small change of the source, with the scenarios of the crash harness that must find
- * it. A mutant that survives means that the tests are blind there.
+ * All mutants, starting with those of the segment log and the broker. Each lists the crash scenarios or tests that must
+ * detect it. A surviving mutant indicates a gap in the tests.
  */
 
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
@@ -8,21 +8,21 @@ import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
-import { TREE_LOG_MUTANTS } from "./lsm_log_mutants.ts";
-import { TREE_MUTANTS } from "./lsm_mutants.ts";
+import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
+import { LSM_MUTANTS } from "./lsm_mutants.ts";
 
 const RECOVERY = "src/storage/segments/recover_segments.ts";
 const LOG = "src/storage/partition_log.ts";
-const FILES = "src/storage/segments/segment_storage.ts";
+const STORAGE = "src/storage/segments/segment_storage.ts";
 const READER = "src/storage/segments/segment_reader.ts";
 const REPLICA = "src/cluster/local_replica.ts";
 const STORE = "src/cluster/partition_store.ts";
 const CONTROLLER = "src/partitions/controller/topic_controller.ts";
 const REPLICA_FILES = "src/partitions/replica_files.ts";
-const LOCAL = "src/partitions/replica_reconciler.ts";
+const RECONCILER = "src/partitions/replica_reconciler.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
 const GROUP = "src/coordinator/group/classic_group.ts";
-const KEYED = "src/coordinator/idempotency/idempotency_state_machine.ts";
+const IDEMPOTENCY = "src/coordinator/idempotency/idempotency_state_machine.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   mutant("ack before fsync", "produce", [
@@ -30,70 +30,70 @@ export const MUTANTS: readonly Mutant[] = [
     `=== "fsync" ? this.#log.durableOffset : this.#log.writtenOffset`,
     `=== "never" ? this.#log.durableOffset : this.#log.writtenOffset`,
   ]),
-  mutant("high watermark before the records are stored", "produce", [
+  mutant("fetch returns records above the high watermark", "produce", [
     REPLICA,
     "maxBytes, upTo: this.#log.committedOffset });",
     "maxBytes, upTo: this.#log.endOffset });",
   ]),
-  mutant("fsync tried again after a failure", "failed_sync", [
-    FILES,
+  mutant("failed fsync is retried", "failed_sync", [
+    STORAGE,
     `return this.#exclusively(() => this.#orFail(() => this.active.file.sync()));`,
     `const sync = () => this.active.file.sync();
     return this.#exclusively(() => this.#orFail(() => sync().catch(sync)));`,
   ]),
-  mutant("no directory fsync at a roll", "roll", [
-    FILES,
+  mutant("no directory fsync on segment roll", "roll", [
+    STORAGE,
     `await this.#orFail(() => this.disk.syncDirectory(this.directory));`,
     ``,
   ]),
-  mutant("no directory fsync at a topic's creation", "topic_create", [
+  mutant("no directory fsync on topic creation", "topic_create", [
     REPLICA_FILES,
     `    await store.syncEntries(entry.engine);\n`,
     ``,
   ]),
-  mutant("index trusted without a check", "roll", [
+  mutant("offset index entry not validated", "roll", [
     READER,
     `if (indexedOffset !== null && (isInvalid ||`,
     `if (indexedOffset === -2 && (isInvalid ||`,
   ]),
-  mutant("time index trusted without a check", "roll produce clean_shutdown", [
+  mutant("time index entry not validated", "roll produce clean_shutdown", [
     READER,
     `exists = batch.lastOffset === lastOffset && batch.maxTimestamp === maxTimestamp;`,
     `exists = true;`,
   ]),
-  mutant("corruption taken for a torn tail", "clean_shutdown roll", [
+  mutant("corruption treated as a torn write", "clean_shutdown roll", [
     RECOVERY,
-    `if (end.fault !== null && end.position < trusted.bytes) throw corruption`,
-    `if (end.fault !== null && end.position < 0) throw corruption`,
+    `if (end.error !== null && end.position < trusted.bytes) throw corruption`,
+    `if (end.error !== null && end.position < 0) throw corruption`,
   ]),
-  mutant("torn tail taken for corruption", "recovery produce", [
+  mutant("torn write treated as corruption", "recovery produce", [
     RECOVERY,
-    `if (end.fault !== null && end.position < trusted.bytes) throw corruption`,
-    `if (end.fault !== null) throw corruption`,
+    `if (end.error !== null && end.position < trusted.bytes) throw corruption`,
+    `if (end.error !== null) throw corruption`,
   ]),
   mutant("checksum not verified on read", "roll clean_shutdown", [
     READER,
     `{ verifyCrc: true,`,
     `{ verifyCrc: false,`,
   ]),
-  mutant("epoch not verified on read", "truncate", [
-    FILES,
+  mutant("leader epoch not verified on read", "truncate", [
+    STORAGE,
     `if (leaderEpoch === known) continue;`,
     `if (leaderEpoch !== -2) continue;`,
   ]),
-  mutant("full disk acknowledged", "full_disk", [
-    FILES,
+  mutant("write acknowledged despite a full disk", "full_disk", [
+    STORAGE,
     `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes));`,
     `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes))
       .catch((thrown) => { if (thrown.code !== "no_space") throw thrown; });`,
   ]),
-  mutant("a run's id not stored before its first write", "clean_shutdown", [
+  mutant("boot id not persisted before the first write", "clean_shutdown", [
     "src/storage/node_state.ts",
     `      state.#setBootId();\n      await file.store(0);\n`,
     ``,
   ]),
-  mutant("epoch checkpoint not stored before the recovery point", "truncate", [
-    FILES,
+  mutant("epoch checkpoint not written before the recovery point", "truncate", [
+    STORAGE,
     `      await storeLeaderEpochs(this.disk, this.directory, epochs);\n`,
     ``,
   ]),
@@ -102,36 +102,37 @@ export const MUTANTS: readonly Mutant[] = [
     `    await file.sync();\n`,
     ``,
   ]),
-  mutant("renamed file without a directory fsync", "truncate topic_create", [
+  mutant("no directory fsync after a rename", "truncate topic_create", [
     "src/storage/file_io.ts",
     `  await disk.syncDirectory(directory);\n`,
     ``,
   ]),
-  mutant("a checkpoint of what may still be truncated", "truncate", [
+  mutant("recovery point covers uncommitted records", "truncate", [
     LOG,
     `return Math.min(this.#committedOffset, this.#durableOffset);`,
     `return this.#durableOffset;`,
   ]),
-  mutant("a truncation does not lower what the running write proves", "truncate", [
+  mutant("truncation does not lower the end offset of the in-flight write", "truncate", [
     LOG,
     `    this.#writeCovers = Math.min(this.#writeCovers, offset);\n`,
     ``,
   ]),
-  mutant("truncation not synced", "truncate", [FILES, `await target.file.sync();`, ``]),
-  mutant("kept tail not written again", "failed_sync", [
+  mutant("truncation not synced", "truncate", [STORAGE, `await target.file.sync();`, ``]),
+  mutant("recovered tail not rewritten", "failed_sync", [
     RECOVERY,
-    `await rewriteRange(segment, start);`,
-    `await segment.file.sync();`,
+    `      await rewriteRange(segment.file, start, segment.sizeBytes);\n`,
+    ``,
   ]),
-  mutant("kept tail not synced again", "recovery produce", [
-    "src/storage/segments/rewrite_range.ts",
-    `  await segment.file.sync();\n}`,
-    `}`,
+  mutant("recovered tail not synced", "recovery produce", [
+    RECOVERY,
+    `      await rewriteRange(segment.file, start, segment.sizeBytes);
+      await segment.file.sync();`,
+    `      await rewriteRange(segment.file, start, segment.sizeBytes);`,
   ]),
-  mutant("recovery point written before the sync it describes", "produce", [
+  mutant("recovery point written before the log is synced", "produce", [
     LOG,
     `      await this.#storage.sync();\n`,
-    `      await this.#storage.checkpoint(this.#writtenOffset, true);
+    `      await this.#storage.checkpoint(this.#writtenOffset, 0);
       await this.#storage.sync();\n`,
   ]),
   mutant("recovery point not synced", "trim truncate", [
@@ -139,85 +140,95 @@ export const MUTANTS: readonly Mutant[] = [
     `await this.#file.sync();`,
     ``,
   ]),
-  mutant("trim removes files before the recovery point", "trim", [
-    FILES,
-    `    // In both slots: the older one would ask for segments that are removed now.`,
-    `          this.startOffset = startOffset;
-          await this.#removeTrimmed();`,
+  mutant("trim deletes segments before writing the recovery point", "trim", [
+    STORAGE,
+    `    await this.#storeCheckpoint(checkpointOffset, { logStartOffset: startOffset }, "both");`,
+    `    this.startOffset = startOffset;
+    await this.#removeTrimmed();
+    await this.#storeCheckpoint(checkpointOffset, { logStartOffset: startOffset }, "both");`,
   ]),
-  mutant("trim finished by a start before its recovery point is durable", "trim retention", [
+  mutant("recovery deletes trimmed segments before the recovery point is durable", "trim retention", [
     RECOVERY,
-    `    // The slot may not be synced yet. Nothing is appended, and nothing below the log start goes, before`,
+    `    if (this.#pointWasLost) await file.writeBoth(this.#trusted);`,
     `    for (const segment of this.#trimmed) await segment.remove();
-    //`,
+    if (this.#pointWasLost) await file.writeBoth(this.#trusted);`,
   ]),
-  mutant("clean recovery point not made durable before a trim is finished", "test/storage/segments/log_edges.test.ts", [
+  mutant(
+    "clean recovery point not synced before recovery completes a trim",
+    "test/storage/segments/log_edges.test.ts",
+    [
+      RECOVERY,
+      `else if (this.#trimmed.length > 0 || !this.#trusted.clean) await`,
+      `else if (!this.#trusted.clean) await`,
+    ],
+  ),
+  mutant("gaps between trimmed segments treated as corruption", "trim", [
     RECOVERY,
-    `else if (this.#trimmed.length > 0 || !this.#trusted.clean) await`,
-    `else if (!this.#trusted.clean) await`,
+    `    this.#excludeTrimmed();\n`,
+    ``,
   ]),
-  mutant("holes among trimmed segments taken for damage", "trim", [RECOVERY, `    this.#excludeTrimmed();\n`, ``]),
-  mutant("metadata record before the directories", "topic_create", [
+  mutant("topic record committed before the partition directories exist", "topic_create", [
     CONTROLLER,
-    `if (!isAlone) return await`,
+    `if (!isStandalone) return await`,
     `return await`,
   ]),
-  mutant("files removed before the delete record", "topic_delete", [
-    LOCAL,
-    `  /** Opens the replicas of the topics`,
-    `  removeEarly = (name: string) => this.#files.remove(this.#topics.get(name)!.entry);\n  /**`,
+  mutant("topic files deleted before the delete record is committed", "topic_delete", [
+    RECONCILER,
+    `  async open(): Promise<OpenReport> {`,
+    `  removeEarly = (name: string) => this.#files.remove(this.#topics.get(name)!.entry);
+  async open(): Promise<OpenReport> {`,
   ], [
     CONTROLLER,
     `      await this.#commit(() => {\n`,
     `      await local.removeEarly(name);\n      await this.#commit(() => {\n`,
   ]),
-  mutant("a deleted topic's directory taken over by its successor", "topic_delete", [
+  mutant("recreated topic reuses the deleted topic's directory", "topic_delete", [
     STORE,
-    `    await this.#makeWay(location.directory);\n`,
+    `    await this.#clearPath(location.directory);\n`,
     ``,
   ], [
-    LOCAL,
+    RECONCILER,
     `      await this.#files.remove(entry);\n`,
     ``,
   ]),
-  mutant("a failed write's bytes not cut back", "full_disk", [
-    FILES,
+  mutant("failed write not truncated", "full_disk", [
+    STORAGE,
     `await active.file.truncate(active.sizeBytes);`,
     ``,
   ]),
-  mutant("a failed write's cut not synced", "full_disk", [FILES, `      await active.file.sync();\n`, ``]),
-  mutant("roll without a sync of the sealed segment", "roll", [
-    FILES,
+  mutant("truncation after a failed write not synced", "full_disk", [STORAGE, `      await active.file.sync();\n`, ``]),
+  mutant("sealed segment not synced on roll", "roll", [
+    STORAGE,
     `    await this.#orFail(() => sealed.file.sync());\n`,
     ``,
   ]),
-  mutant("snapshot trims the metadata log before it is durable", "metadata_snapshot", [
+  mutant("metadata log trimmed before its snapshot is durable", "metadata_snapshot", [
     "src/metadata/metadata_log.ts",
-    `    const parts = partsOf(records);`,
+    `    const parts = splitIntoParts(records);`,
     `    await this.#partition.trimBefore(from);
-    const parts = partsOf(records);`,
+    const parts = splitIntoParts(records);`,
   ]),
-  mutant("a retry acknowledged before its original is durable", "idempotent_produce", [
+  mutant("duplicate batch acknowledged before the original is durable", "idempotent_produce", [
     REPLICA,
     `if (endOffset <= this.#log.committedOffset) return Promise.resolve();`,
     `if (endOffset > 0) return Promise.resolve();`,
   ]),
-  mutant("producers not taken back with a cut", "idempotent_rollback", [
+  mutant("producer state not rolled back on truncation", "idempotent_rollback", [
     LOG,
     `    this.producers.rollBackTo(offset);\n`,
     ``,
   ]),
-  mutant("only the last batch of a producer is remembered", "idempotent_produce", [
+  mutant("duplicate detection checks only the producer's last batch", "idempotent_produce", [
     PRODUCERS,
     `      const original = known.batches.find((each) =>`,
     `      const original = known.batches.slice(-1).find((each) =>`,
   ]),
-  mutant("producer snapshot trusted without its checksum", "idempotent_produce", [
+  mutant("producer snapshot checksum not verified", "idempotent_produce", [
     "src/storage/producer_snapshot.ts",
     `version !== VERSION || crc !== crc32c(bytes, CRC_START)) return null;`,
     `version !== VERSION || crc === -1) return null;`,
   ]),
-  mutant("a producer snapshot holds the last batch only", "idempotent_produce", [
+  mutant("producer snapshot stores only the last batch", "idempotent_produce", [
     "src/storage/producer_snapshot.ts",
     `    for (const batch of batches) {
       writer.bigInt64(producerId);`,
@@ -228,7 +239,7 @@ export const MUTANTS: readonly Mutant[] = [
     `states.reduce((sum, { batches }) => sum + batches.length, 0)`,
     `states.length`,
   ]),
-  mutant("producers restored from the snapshot alone", "idempotent_produce", [
+  mutant("producer state restored without replaying the log after the snapshot", "idempotent_produce", [
     RECOVERY,
     `if (batch.baseOffset >= recoveryPoint.endOffset) producers`,
     `if (batch.baseOffset > from + 1e9) producers`,
@@ -237,58 +248,58 @@ export const MUTANTS: readonly Mutant[] = [
     `else if (batch.baseOffset >= from) producers`,
     `else if (batch.baseOffset > from + 1e9) producers`,
   ]),
-  mutant("the records of a request with a key before its intent", "idempotency_key", [
-    KEYED,
+  mutant("records appended before the idempotency key's intent is durable", "idempotency_key", [
+    IDEMPOTENCY,
     `    await this.#log.append([{ scopedKey, timestamp: nowMs, value: intent }]);
     return intent;`,
     `    this.#log.append([{ scopedKey, timestamp: nowMs, value: intent }]).catch(() => {});
     return intent;`,
   ]),
-  mutant("an interrupted request begins anew", "idempotency_key", [
-    KEYED,
-    `      else this.#table.settle(scopedKey, landed);`,
-    `      else this.#table.settle(scopedKey, []);`,
+  mutant("interrupted idempotent request restarts instead of resuming", "idempotency_key", [
+    IDEMPOTENCY,
+    `      else this.#table.setStoredRanges(scopedKey, landed);`,
+    `      else this.#table.setStoredRanges(scopedKey, []);`,
   ], [
-    KEYED,
-    `before?.intent ?? this.#idle.pop()`,
-    `this.#idle.pop()`,
+    IDEMPOTENCY,
+    `before?.intent ?? this.#idleProducers.pop()`,
+    `this.#idleProducers.pop()`,
   ]),
-  mutant("a producer id serves two requests at once", "idempotency_key", [
-    KEYED,
+  mutant("producer id shared by concurrent idempotent requests", "idempotency_key", [
+    IDEMPOTENCY,
     `      if (!(thrown instanceof SentinelError)) throw thrown;
-      isKept = false;
+      isStored = false;
     }`,
     `      if (!(thrown instanceof SentinelError)) throw thrown;
     }`,
   ], [
-    KEYED,
-    `    const runs = rest.map(({ partition, records }): SequencedRun => {`,
-    `    this.#idle.push({ producerId, epoch });
-    const runs = rest.map(({ partition, records }): SequencedRun => {`,
+    IDEMPOTENCY,
+    `    const runs = remaining.map(({ partition, records }): SequenceRange => {`,
+    `    this.#idleProducers.push({ producerId, epoch });
+    const runs = remaining.map(({ partition, records }): SequenceRange => {`,
   ]),
   ...COMPACTION_MUTANTS,
-  mutant("a position is shown before it is stored", "offset_commits", [
+  mutant("committed offset visible before it is durable", "offset_commits", [
     GROUP,
-    `    this.offsets.begin(offsets);
+    `    this.offsets.beginCommit(offsets);
 `,
-    `    this.offsets.begin(offsets);
+    `    this.offsets.beginCommit(offsets);
     for (const { topic, partition, committed } of offsets) this.offsets.apply(topic, partition, committed);
 `,
   ]),
-  mutant("an assignment is told before it is stored", "offset_commits", [
+  mutant("group assignment sent before it is durable", "offset_commits", [
     "src/coordinator/group/group_state_machine.ts",
     `    const acknowledged = this.#log.append(records);`,
     `    let acknowledged = this.#log.append(records);
     acknowledged.catch(() => {});
     if (records[0]?.type === "group") acknowledged = Promise.resolve();`,
   ]),
-  mutant("tombstones are passed over at a start", "offset_commits", [
+  mutant("offset tombstones ignored at startup", "offset_commits", [
     GROUP,
     `    if (record.type === "offset") this.offsets.apply`,
     `    if (record.type === "offset" && record.value !== null) this.offsets.apply`,
   ]),
-  ...TREE_MUTANTS,
-  ...TREE_LOG_MUTANTS,
+  ...LSM_MUTANTS,
+  ...LSM_LOG_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
   ...EDGE_MUTANTS,
