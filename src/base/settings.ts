@@ -275,7 +275,7 @@ export const SETTINGS = z.object({
   /** The minimum allowed `segment.bytes`. */
   segmentBytesMin: flag(integer(1, INT32_MAX).default(LIMITS.segmentBytesMin), {}),
   /** Size at which the shared LSM store flushes its memtable. */
-  treeMemtableBytes: flag(integer(1, INT32_MAX).default(LIMITS.sharedLsmMemtableBytes), {}),
+  lsmMemtableBytes: flag(integer(1, INT32_MAX).default(LIMITS.sharedLsmMemtableBytes), {}),
 });
 
 /** Validated broker settings, with defaults applied. */

@@ -123,18 +123,11 @@ export class BrokerNode {
     this.endpoints = { advertised: { id, host: "localhost", port: 0, http: null }, bound: null };
     this.partitionClient = this.#createPartitionClient();
 
-    const { counters, produceStages: stepTimes, router } = this;
+    const { counters, produceStages: stageLatencies, router } = this;
     const onError = (error: SentinelError): void => this.#onBackgroundError(error);
     const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
     const shared = { topics, clock, compression, counters };
-    const producing = new ProduceService({
-      ...shared,
-      buffers,
-      autoCreate,
-      inMemory,
-      partitioner,
-      stageLatencies: stepTimes,
-    });
+    const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies });
     // Expiry and retention use the cluster's clock, so that they do not depend on which node is the leader.
     const clusterClock = member?.clusterClock ?? clock;
     const coordinators = { ...shared, clock: clusterClock, partitionClient: () => this.partitionClient, onError };

@@ -52,24 +52,13 @@ export async function openStorage(
   { cluster, onError, log, onFirstAcl, commitPolicyOf, tier }: BrokerHooks,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
-  const { directoryId } = directory;
-  const wasMigrated = !directory.isNew &&
-    await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
-  const state = await NodeState.open(disk, random, directory);
-  if (state.wasLost && !wasMigrated) {
-    onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or corrupt; recreating it`));
-  }
+  const state = await openNodeState({ disk, random }, directory, onError);
   const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random, onError, log });
   const node = { node: settings.nodeId, clock, random, state, member };
   const errorHook = onError === undefined ? {} : { onError };
-  const lsmStore = new SharedLsmStore({
-    disk,
-    clock,
-    path,
-    directoryId,
-    memtableBytes: settings.treeMemtableBytes,
-    ...errorHook,
-  });
+  const { directoryId } = directory;
+  const memtableBytes = settings.lsmMemtableBytes;
+  const lsmStore = new SharedLsmStore({ disk, clock, path, directoryId, memtableBytes, ...errorHook });
   const replicated = {
     member,
     createRemoteLog: tier?.createRemoteLog,
@@ -90,12 +79,8 @@ export async function openStorage(
       isAuthRequired: settings.secretFile !== undefined,
       ...(onFirstAcl === undefined ? {} : { onFirstAcl }),
     });
-    const configDefaults = {
-      durability,
-      engine: settings.storageEngine,
-      segmentBytesMin,
-      hasBucket: tier !== undefined,
-    };
+    const hasBucket = tier !== undefined;
+    const configDefaults = { durability, engine: settings.storageEngine, segmentBytesMin, hasBucket };
     const nodes = member === null ? null : new NodeRegistry({ member, metadata });
     const table = new TopicTable(member?.initialVoters[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
@@ -125,6 +110,21 @@ export async function openStorage(
     await closeSharedStorage({ lsmStore, member, state });
     throw thrown;
   }
+}
+
+/** Opens the node state file, after upgrading a data directory of format 1. */
+async function openNodeState(
+  { disk, random }: Pick<Platform, "disk" | "random">,
+  directory: DataDirectory,
+  onError: BrokerHooks["onError"],
+): Promise<NodeState> {
+  const { path, isNew } = directory;
+  const wasMigrated = !isNew && await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
+  const state = await NodeState.open(disk, random, directory);
+  if (state.wasLost && !wasMigrated) {
+    onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or corrupt; recreating it`));
+  }
+  return state;
 }
 
 /** Connects the components that detect corruption to those that rebuild replicas. */

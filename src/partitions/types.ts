@@ -216,6 +216,7 @@ export interface PartitionState {
   readonly offline?: string;
   /**
    * Describes corruption that the scrubber found and that no read has hit since. The intact records are still served.
+   * Peers receive this field by name, so it cannot be renamed.
    */
   readonly damaged?: string;
   /** Set if the replica is a leader with followers. */

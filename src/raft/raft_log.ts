@@ -23,10 +23,10 @@ export interface LogSnapshot {
 }
 
 /**
- * `damaged`: some records cannot be read. `failed`: the log accepts no more writes. Such a replica votes but should not
+ * `corrupt`: some records cannot be read. `failed`: the log accepts no more writes. Such a replica votes but should not
  * be leader.
  */
-export type LogHealth = "good" | "damaged" | "failed";
+export type LogHealth = "good" | "corrupt" | "failed";
 
 /**
  * A replica's log as Raft uses it. Changes take effect immediately in memory and reach the disk asynchronously;

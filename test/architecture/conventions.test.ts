@@ -4,6 +4,7 @@ import { readSourceFiles } from "./source_files.ts";
 import {
   checkSizes,
   FILE_LINES_MAX,
+  findNonstandardTerms,
   findOneWayCodecs,
   findStyleViolations,
   findUnrunTests,
@@ -37,6 +38,14 @@ test("source files follow the naming and formatting conventions", async () => {
   const folders = ["src", "adapters", "test", "bench", "tools", "dashboard"];
   const files = (await Promise.all(folders.map((folder) => readSourceFiles(folder, [".ts", ".tsx", ".mjs"])))).flat();
   equal(files.flatMap(findStyleViolations).join("\n"), "");
+});
+
+test("names in src/ and adapters/ use standard terms", async () => {
+  deepEqual((await program()).flatMap(findNonstandardTerms), []);
+  deepEqual(findNonstandardTerms({ path: "src/node_keeper.ts", text: "const lastAnswers = 1, amend = 2;" }), [
+    'src/node_keeper.ts: src/node_keeper.ts uses "keeper" instead of controller or reconciler',
+    'src/node_keeper.ts: lastAnswers uses "answer" instead of response or result',
+  ]);
 });
 
 test("class names are unique in src/ and adapters/", async () => {

@@ -6,6 +6,19 @@ export const FUNCTION_LINES_MAX = 70;
 export const LINE_COLUMNS_MAX = 140;
 
 const BANNED_NAME = /(?:^|_)(?:utils?|helpers?|common|misc)(?:_|\.|$)/;
+/** Paraphrases of standard terms, which identifiers and file names must not contain. */
+const STANDARD_TERMS: Readonly<Record<string, string>> = {
+  answer: "response or result",
+  refusal: "rejection",
+  refuse: "reject",
+  mend: "repair",
+  stranger: "unauthenticated client",
+  rights: "permissions or ACLs",
+  keeper: "controller or reconciler",
+  newcomer: "joining node",
+  allowance: "quota",
+  anew: "again or reset",
+};
 /** Built from parts so that this file does not match its own pattern. */
 const UNFINISHED = new RegExp(`\\b(?:${["TO" + "DO", "FIX" + "ME", "XX" + "X"].join("|")})\\b|@ts-${"ignore"}`);
 /** References to documents outside the repository. State the rule instead, or cite a KIP, an RFC or a paper. */
@@ -31,6 +44,16 @@ export function findStyleViolations({ path, text }: SourceFile): string[] {
     if (UNFINISHED.test(line)) found.push(`${path}:${index + 1} marks unfinished work`);
   });
   return found;
+}
+
+/** Finds nonstandard terms in a file's name and in the names that it declares. */
+export function findNonstandardTerms({ path, text }: SourceFile): string[] {
+  const declared = text.match(/(?<=\b(?:const|let|function|class|interface|type) |#)\w+/g) ?? [];
+  return [path, ...new Set(declared)].flatMap((name) => {
+    const words = name.replace(/(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase().split(/[^a-z]+/);
+    return Object.entries(STANDARD_TERMS).filter(([word]) => words.includes(word) || words.includes(`${word}s`))
+      .map(([word, term]) => `${path}: ${name} uses "${word}" instead of ${term}`);
+  });
 }
 
 /** Only tests of unfixed bugs may be marked `todo`. */

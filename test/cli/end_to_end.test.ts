@@ -215,7 +215,7 @@ test("get returns the latest value of a key after a restart, and exits with 1 fo
   await second.run(["topics", "create", "events"]);
   match(
     (await second.run(["get", "events", "u1"])).errors,
-    /^Failed to get: topic_not_compacted: The topic events has/,
+    /^Failed to get: topic_not_compacted: The topic events is not compacted/,
   );
   await second.stop();
 });

@@ -221,7 +221,7 @@ test("serve listens on 0.0.0.0 by default when the cluster has remote nodes", as
 test("serve exits cleanly when interrupted while waiting for peers", async () => {
   const start: StartServer = async (_platform, _settings, { shutdownRequested }) => {
     await shutdownRequested;
-    throw new SentinelError("shutting_down", "The node was stopped while it waited for others");
+    throw new SentinelError("shutting_down", "The node was shut down while waiting for its peers");
   };
   const terminal = new FakeTerminal(["serve", "--cluster", "localhost"]);
   const code = runCli(platform, terminal, { ...noParts, startServer: start });

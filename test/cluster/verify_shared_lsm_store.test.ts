@@ -31,13 +31,13 @@ async function withLsmStore(): Promise<{ readonly disk: FaultyDisk; readonly lsm
   return { disk, lsm };
 }
 
-async function verify(disk: FaultyDisk): Promise<{ readonly damaged: number; readonly found: Finding[] }> {
+async function verify(disk: FaultyDisk): Promise<{ readonly corruptions: number; readonly found: Finding[] }> {
   const found: Finding[] = [];
   const effects = disk.effects.length;
   const summary = await verifySharedLsmStore(disk, "/data", { onFinding: (finding) => found.push(finding) });
   assert.equal(disk.effects.length, effects, "verification must not write");
   assert.equal(summary!.corruptions, found.filter(({ severity }) => severity === "corruption").length);
-  return { damaged: summary!.corruptions, found };
+  return { corruptions: summary!.corruptions, found };
 }
 
 test("verifySharedLsmStore returns null without a store and rejects a store in use", async () => {
@@ -62,9 +62,9 @@ test("verifySharedLsmStore finds no corruption after a clean shutdown or any cra
   }
   await lsm.close();
   disk.after = () => {};
-  assert.deepEqual(await verify(disk), { damaged: 0, found: [] });
+  assert.deepEqual(await verify(disk), { corruptions: 0, found: [] });
   assert.ok(images.length > 20);
-  for (const image of images) assert.equal((await verify(image)).damaged, 0);
+  for (const image of images) assert.equal((await verify(image)).corruptions, 0);
 });
 
 test("verifySharedLsmStore reports a torn WAL tail as a note, and an earlier bad record as corruption", async () => {
@@ -74,7 +74,7 @@ test("verifySharedLsmStore reports a torn WAL tail as a note, and an earlier bad
   const intact = image.bytesOf(path).slice();
   image.put(path, Uint8Array.from([...intact, 1, 2, 3]));
   const torn = await verify(image);
-  assert.equal(torn.damaged, 0);
+  assert.equal(torn.corruptions, 0);
   assert.match(torn.found.at(-1)!.detail, /the next startup truncates this unsynced tail/);
   const broken = intact.slice();
   broken[10]! ^= 1;

@@ -14,7 +14,7 @@ export const BROKER_SETTINGS = settingsWith({
   scrubBytesPerSecond: 0,
   segmentBytesMin: 100,
   // Small enough that every scenario with LSM topics flushes some tables.
-  treeMemtableBytes: 8_192,
+  lsmMemtableBytes: 8_192,
   groupInitialRebalanceDelayMs: 0,
   offsetsTopicPartitions: 1,
 });

@@ -231,7 +231,7 @@ test("LSM topics reject writes but serve reads while the disk is full, and recov
 });
 
 test("LSM trim fails if an SSTable cannot be opened, and the log stays usable", async () => {
-  await using opened = await openBroker({ ...LOG, treeMemtableBytes: 4_096 });
+  await using opened = await openBroker({ ...LOG, lsmMemtableBytes: 4_096 });
   const { broker, disk } = opened;
   await broker.createTopic("orders", LSM);
   for (let at = 0; at < 20; at++) await produce(broker, "orders", `${at}`.padEnd(1_000));

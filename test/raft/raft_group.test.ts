@@ -230,9 +230,9 @@ test("election: only a current leader or a granted vote resets the timer", () =>
   assert.equal(campaignsAt(request), startMs + LIMITS.raftElectionMs);
 });
 
-test("election: a replica with a damaged log campaigns only after a longer timeout", () => {
+test("election: a replica with a corrupt log campaigns only after a longer timeout", () => {
   const log = logOf([1]);
-  log.health = "damaged";
+  log.health = "corrupt";
   const group = groupOf(log);
   group.tick(5 * LIMITS.raftElectionMs - 1);
   assert.equal(group.role, "follower");

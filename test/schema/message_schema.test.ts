@@ -120,7 +120,7 @@ test("encodeVersioned() and decodeVersioned() use a version prefix", () => {
   const value = sample.decodeVersioned(encoded);
   ok(!isSchemaError(value));
   equal(value.name, "ab");
-  deepEqual(sample.decodeVersioned(hex("0009")), { fault: "Sample has no version 9" });
+  deepEqual(sample.decodeVersioned(hex("0009")), { error: "Sample has no version 9" });
   ok(isSchemaError(sample.decodeVersioned(hex("00"))));
 });
 

@@ -204,7 +204,7 @@ test("BinaryConnection sends only the earlier responses and closes when a reques
 });
 
 test("BinaryConnection aborts on an invalid frame length", async () => {
-  for (const [length, expected] of [[5, /below 6/], [101, /above the limit of 100/]] as const) {
+  for (const [length, expected] of [[5, /below the minimum of 6/], [101, /exceeds the limit of 100/]] as const) {
     const { connection, lines, done } = serve({ frameBytesMax: 100 });
     connection.send(new Uint8Array([0, 0, 0, length]));
     await done;

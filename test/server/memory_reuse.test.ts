@@ -122,7 +122,7 @@ async function withServer(
 
 const settings: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
   ["the segment log", {}],
-  ["the tree", { "the LSM store": "lsm" }],
+  ["the LSM store", { "storage.engine": "lsm" }],
   ["a topic that compresses", { "compression.type": "gzip" }],
 ];
 

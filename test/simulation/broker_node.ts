@@ -178,7 +178,7 @@ export class BrokerNode {
           flushIntervalMs: configuration.flushIntervalMs,
           autoCreate: false,
           segmentBytesMin: 100,
-          treeMemtableBytes: configuration.treeMemtableBytes,
+          lsmMemtableBytes: configuration.lsmMemtableBytes,
           retentionCheckMs: configuration.retentionCheckMs,
           groupInitialRebalanceDelayMs: 300,
           groupMinSessionTimeoutMs: 500,

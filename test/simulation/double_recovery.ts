@@ -70,7 +70,7 @@ async function open(world: World, disk: SimulatedDisk): Promise<string> {
         flushIntervalMs: configuration.flushIntervalMs,
         autoCreate: false,
         segmentBytesMin: 100,
-        treeMemtableBytes: configuration.treeMemtableBytes,
+        lsmMemtableBytes: configuration.lsmMemtableBytes,
         scrubBytesPerSecond: 0,
       }),
     );

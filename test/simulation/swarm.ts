@@ -52,7 +52,7 @@ export interface SwarmConfiguration {
   readonly scrubBytesPerSecond: number;
   /** The storage engine of the topics that clients create. With `both`, it is chosen at random per topic. */
   readonly engines: StorageEngine | "both";
-  readonly treeMemtableBytes: number;
+  readonly lsmMemtableBytes: number;
   readonly pieceBytesMax: number;
   /** The per-connection limits at which the broker stops reading. */
   readonly connectionRequestsInFlightMax: number;
@@ -114,7 +114,7 @@ export function drawConfiguration(random: SimulatedRandom, scenario: string): Sw
     compactionCheckMs: random.stream("compaction").pick([200, 2_000]),
     scrubBytesPerSecond: random.stream("scrub").pick([20_000, 1_000_000, 100_000_000]),
     engines: random.stream("engines").pick(["log", "both", "both", "lsm"]),
-    treeMemtableBytes: random.stream("engines").pick([4_096, 20_000, 200_000]),
+    lsmMemtableBytes: random.stream("engines").pick([4_096, 20_000, 200_000]),
     pieceBytesMax: random.pick([Infinity, Infinity, 5_000, 300]),
     connectionRequestsInFlightMax: random.pick([1, 3, 64]),
     connectionBytesMax: random.pick([500, 10_000, 16_777_216]),

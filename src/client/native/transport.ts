@@ -48,11 +48,6 @@ export class SocketTransport implements Transport {
     void this.#readReplies();
   }
 
-  /** The number of in-flight requests. */
-  get pendingCount(): number {
-    return this.#pending.size;
-  }
-
   /** Always true, because this transport never reconnects. */
   readonly isConnected = true;
 

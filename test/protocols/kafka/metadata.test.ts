@@ -54,13 +54,13 @@ test("partitionMetadata reports LEADER_NOT_AVAILABLE only without a leader or if
     offlineReplicas: [3],
   };
   deepEqual(partitionMetadata(known), { ...expected, errorCode: 0, leaderId: 2 });
-  deepEqual(partitionMetadata({ ...known, offline: "damaged" }), { ...expected, errorCode: 0, leaderId: 2 });
+  deepEqual(partitionMetadata({ ...known, offline: "corrupt" }), { ...expected, errorCode: 0, leaderId: 2 });
   deepEqual(partitionMetadata({ ...known, leader: null }), {
     ...expected,
     errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
     leaderId: -1,
   });
-  const singleReplica = { ...known, replicas: [2], isr: [2], offline: "damaged" };
+  const singleReplica = { ...known, replicas: [2], isr: [2], offline: "corrupt" };
   const leaderless = {
     errorCode: KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
     leaderId: -1,

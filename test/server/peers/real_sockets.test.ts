@@ -99,7 +99,7 @@ test("PeerListener closes connections that send invalid or too much data, and ke
   const starting = await start(cluster, 0);
   const node = await starting.node;
   const cases: [Uint8Array, RegExp][] = [
-    [bytesOf("GET / HTTP/1.1\r\n\r\n"), /Closed peer connection .*: a frame of \d+ bytes is above the limit/],
+    [bytesOf("GET / HTTP/1.1\r\n\r\n"), /Closed peer connection .*: frame of \d+ bytes exceeds the limit/],
     [Uint8Array.of(0, 0, 0, 6, 0, 8, 0, 0, 0, 0), /unexpected first frame of type 0x0008/],
     [new Uint8Array([0, 1, 0, 0, ...new Uint8Array(70_000)]), /sent too much data before the handshake/],
   ];

@@ -15,7 +15,7 @@ import { watchedNodes } from "./watch_replicas.ts";
 
 const BINARY_PORT = 9092;
 /** Frequent scrubs, and a memtable so small that the LSM store has tables. */
-const WITH_CORRUPTION = { scrubCheckMs: 1_000, scrubPeriodMs: 3_000, treeMemtableBytes: 16_384 };
+const WITH_CORRUPTION = { scrubCheckMs: 1_000, scrubPeriodMs: 3_000, lsmMemtableBytes: 16_384 };
 
 export class NodeHost extends Host<Broker> {
   /** The hosts listed in the node's `--cluster` option. */

@@ -73,7 +73,7 @@ test("readMessage rejects truncated input, groups, overlong varints and too many
     ["2205", /Expected 5 bytes but only 0 remain/],
     ["0b", /wire type 3/],
     ["08ffffffffffffffffffff01", /exceeds 64 bits/],
-    ["2201ff", /not UTF-8/],
+    ["2201ff", /Invalid UTF-8/],
     ["320322026162", /Inner/],
     ["420042004200", /More than 2 items/],
     ["3a03010101", /More than 2 items/],
