@@ -20,7 +20,7 @@ export interface OptionDetails {
   readonly kafka?: {
     readonly name: string;
     readonly type?: "long" | "list";
-    /** Kafka's default. Null: unset by default. Undefined: Kafka has no equivalent, or the config is required. */
+    /** Kafka's default. Null if it is unset by default; undefined if it is required or Kafka has no equivalent. */
     readonly default?: string | null;
   };
 }

@@ -196,7 +196,7 @@ export class Authenticator {
   }
 
   /** Returns an authorizer that uses the current ACLs. It reloads the user's rules whenever any ACL has changed. */
-  #userAuthorizer(name: string, address: string, end: () => SentinelError | null): Authorizer {
+  #userAuthorizer(name: string, address: string, authenticationError: () => SentinelError | null): Authorizer {
     const { securityStore } = this.#options;
     let version = securityStore.rulesVersion;
     let rules = securityStore.rulesOf(name, address);
@@ -207,7 +207,7 @@ export class Authenticator {
       }
       return rules;
     };
-    return aclAuthorizer(current, { kind: "user", name }, end);
+    return aclAuthorizer(current, { kind: "user", name }, authenticationError);
   }
 
   #mac(text: string): Uint8Array {

@@ -127,14 +127,15 @@ export class BrokerNode {
     const onError = (error: SentinelError): void => this.#onBackgroundError(error);
     const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
     const shared = { topics, clock, compression, counters };
-    const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies });
+    const produceOptions = { ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies };
+    const produceService = new ProduceService(produceOptions);
     // Expiry and retention use the cluster's clock, so that they do not depend on which node is the leader.
     const clusterClock = member?.clusterClock ?? clock;
     const coordinators = { ...shared, clock: clusterClock, partitionClient: () => this.partitionClient, onError };
-    this.produceService = producing;
-    this.idempotency = new IdempotencyCoordinator({ ...coordinators, producing, buffers });
+    this.produceService = produceService;
+    this.idempotency = new IdempotencyCoordinator({ ...coordinators, produceService, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
-    this.groups = new GroupService({ ...coordinators, random, settings, access: security });
+    this.groups = new GroupService({ ...coordinators, random, settings, quotas: security });
     this.keyIndexes = new KeyIndexes(platform, { topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,

@@ -26,7 +26,7 @@ import type { Operation, OperationEntry, Resolved } from "./operations/operation
 
 interface DispatchContext {
   readonly node: BrokerNode;
-  /** Whether to forward requests to partition leaders and coordinators. Requests for the controller always are. */
+  /** Whether to forward requests to partition leaders and coordinators. Controller requests are always forwarded. */
   readonly forwards: boolean;
   /** Null for the broker's own calls, which skip the ACL, quota, intercept and audit steps. */
   readonly caller: Caller | null;
@@ -64,7 +64,7 @@ function authorize(node: BrokerNode, caller: Caller, { acl }: OperationEntry, ar
     case "public":
       return null;
     case "authenticated":
-      return caller.authorizer.end();
+      return caller.authorizer.authenticationError();
     case "internal":
       return new SentinelError("forbidden_cluster", "Clients cannot call an internal operation");
   }
@@ -149,7 +149,7 @@ function defineApi(table: OperationTable): new (context: DispatchContext) => obj
 
 const Api = defineApi(CLIENT_OPERATIONS) as new (context: DispatchContext) => BrokerApi;
 
-/** Runs operations without authorization or quotas. Protocols never get one: they get the result of `forCaller`. */
+/** Runs operations without authorization or quotas. Protocol handlers get only the result of `forCaller`. */
 export class Dispatcher extends Api {
   readonly #node: BrokerNode;
   readonly #forwards: boolean;
@@ -372,7 +372,7 @@ async function handleGroupMethod(
   return value;
 }
 
-/** Returns the error code in the result of a group operation. For a list of outcomes, it returns that of the first. */
+/** Returns the error code in the result of a group operation. For a list of outcomes, it uses the first one. */
 function errorCodeIn(value: unknown): unknown {
   if (Array.isArray(value)) return errorCodeIn(value[0]);
   return typeof value === "object" && value !== null && "error" in value ? value.error : value;

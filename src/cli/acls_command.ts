@@ -92,8 +92,8 @@ function aclsOf(user: string, rules: readonly AclRule[], { from }: AclsFlags): A
 }
 
 async function add({ output }: CommandContext, client: NativeClient, acls: readonly Acl[]): Promise<void> {
-  const { aclsEnforced } = await client.access.acls();
-  await client.access.createAcls(acls);
+  const { aclsEnforced } = await client.security.acls();
+  await client.security.createAcls(acls);
   for (const acl of acls) output.line(`✓ ${aclText(acl)}`);
   await output.flush();
   if (!aclsEnforced) await output.error("ACLs are now enforced: users can do only what an ACL allows");
@@ -107,14 +107,14 @@ async function remove(
   { from }: AclsFlags,
 ): Promise<void> {
   const all = { principal: principalOf(user), ...(from === undefined ? {} : { host: from }) };
-  const removed = await client.access.deleteAcls(acls.length === 0 ? [all] : acls);
+  const removed = await client.security.deleteAcls(acls.length === 0 ? [all] : acls);
   for (const acl of removed) output.line(`✓ Removed: ${aclText(acl)}`);
   if (removed.length === 0) output.line("No matching ACLs found");
   await output.flush();
 }
 
 async function list({ output }: CommandContext, client: NativeClient, user: string | undefined): Promise<void> {
-  const { acls, aclsEnforced } = await client.access.acls(user === undefined ? {} : { principal: principalOf(user) });
+  const { acls, aclsEnforced } = await client.security.acls(user === undefined ? {} : { principal: principalOf(user) });
   output.line("ACLs:");
   for (const acl of acls) output.line(`  ${aclText(acl)}`);
   if (!aclsEnforced) output.line("  none (ACLs are not enforced until the first one is created)");

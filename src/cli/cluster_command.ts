@@ -222,7 +222,7 @@ function showNodes(
 ): void {
   const without = `no controller for ${formatAge(viewAgeMs)}: metadata cannot be changed and this status may be stale`;
   output.line(`Cluster ${clusterId}, ${controller < 0 || viewAgeMs > 0 ? without : `controller ${controller}`}`);
-  const rows = [...brokers, ...down].sort((one, other) => one.id - other.id).map(({ id, http, ...address }) => {
+  const rows = [...brokers, ...down].sort((left, right) => left.id - right.id).map(({ id, http, ...address }) => {
     const { downMs, isLeaving } = nodes.find((node) => node.id === id) ?? {};
     const state = down.some((node) => node.id === id) ? `down for ${formatAge(downMs ?? 0)}` : "up";
     return [String(id), formatAddress(address), http ?? "-", isLeaving === true ? `${state}, leaving` : state];
@@ -318,7 +318,7 @@ async function recoverCluster(
 function showPlan(output: Output, { clusterId, node, lost, isListComplete, partitions }: RecoveryPlan): void {
   output.line(`Node ${node} of cluster ${clusterId} would continue without these nodes: ${lost.join(", ") || "none"}`);
   output.line("Records that only those nodes stored are lost. Never start a node from their data directories again.");
-  const rows = partitions.toSorted((one, other) => Number(one.topic > other.topic) - Number(one.topic < other.topic))
+  const rows = partitions.toSorted((left, right) => Number(left.topic > right.topic) - Number(left.topic < right.topic))
     .map((
       { topic, partition, kept },
     ) => [topic, String(partition), typeof kept === "number" ? `from offset ${kept}` : NOTHING_KEPT[kept]]);

@@ -130,7 +130,7 @@ export function reconnectHooks({ output }: CommandContext, endProgress: () => Pr
   };
   return {
     onLost: (reason) => void report(`Lost the connection to the broker (${describeError(reason)}); reconnecting`),
-    onBack: () => void report("Reconnected to the broker"),
+    onReconnected: () => void report("Reconnected to the broker"),
   };
 }
 
@@ -177,6 +177,6 @@ function httpPortError(http: Address, kafkaPort: number | null, tls: ClientTls |
   const address = formatAddress({ host: http.host, port: kafkaPort ?? DEFAULT_PORT });
   const value = `--broker ${tls === undefined ? "" : "tls://"}${address}`;
   const remedy = kafkaPort === null ? `Use the broker's --port, which by default is ${value}` : `Use ${value}`;
-  const mistake = `${formatAddress(http)} is an HTTP port, but this command connects to the Kafka port`;
-  return new SentinelError("invalid_request", `${mistake}. ${remedy}`);
+  const problem = `${formatAddress(http)} is an HTTP port, but this command connects to the Kafka port`;
+  return new SentinelError("invalid_request", `${problem}. ${remedy}`);
 }

@@ -115,7 +115,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
 function recordsOf(context: CommandContext, values: ConsumeFlags): RecordPrinter {
   const isUnbounded = values.follow || values.json || values.raw;
   return new RecordPrinter(context, {
-    form: values.json ? "json" : values.raw ? "raw" : "lines",
+    format: values.json ? "json" : values.raw ? "raw" : "lines",
     messagesMax: values.maxMessages ?? (isUnbounded ? Infinity : MESSAGES_DEFAULT),
   });
 }

@@ -15,7 +15,7 @@ import {
   usageError,
 } from "./command.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./flags.ts";
-import { type RecordForm, writeRecord } from "./record_printer.ts";
+import { type RecordFormat, writeRecord } from "./record_printer.ts";
 
 const getFlags = () =>
   z.object({
@@ -97,8 +97,8 @@ async function get(
     );
     return EXIT_FAILED;
   }
-  const form: RecordForm = json ? "json" : raw ? "raw" : "lines";
-  writeRecord(output, form, found.record, found.partition);
+  const format: RecordFormat = json ? "json" : raw ? "raw" : "lines";
+  writeRecord(output, format, found.record, found.partition);
   await output.flush();
   return EXIT_DONE;
 }

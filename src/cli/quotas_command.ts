@@ -75,14 +75,14 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   try {
     client = await connectTo(context, values);
     if (action === "set") {
-      await client.access.alterQuotas([{ ...entity, limits }]);
+      await client.security.alterQuotas([{ ...entity, limits }]);
       output.line(`✓ ${quotaText({ ...entity, limits })}`);
     } else if (action === "remove") {
-      await client.access.alterQuotas([{ ...entity, limits: NO_LIMITS }]);
+      await client.security.alterQuotas([{ ...entity, limits: NO_LIMITS }]);
       output.line(`✓ Removed the quota for ${entityText(entity)}`);
     } else {
       output.line("Quotas:");
-      for (const quota of await client.access.quotas()) output.line(`  ${quotaText(quota)}`);
+      for (const quota of await client.security.quotas()) output.line(`  ${quotaText(quota)}`);
     }
     await output.flush();
     return EXIT_DONE;

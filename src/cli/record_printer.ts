@@ -6,20 +6,20 @@ import { type Output, ProgressLine } from "./output.ts";
 
 const RULE = "-".repeat(60);
 /** The output format: `offset=… | key=… | value=…` lines, JSON lines, or values only. */
-export type RecordForm = "lines" | "json" | "raw";
+export type RecordFormat = "lines" | "json" | "raw";
 
 /** Prints the heading, records and footer of `consume`, and enforces `--max-messages`. */
 export class RecordPrinter {
   readonly #context: CommandContext;
-  readonly #form: RecordForm;
+  readonly #format: RecordFormat;
   readonly #messagesMax: number;
   readonly #progress: ProgressLine;
   #hasHeading = false;
   #consumed = 0;
 
-  constructor(context: CommandContext, options: { readonly form: RecordForm; readonly messagesMax: number }) {
+  constructor(context: CommandContext, options: { readonly format: RecordFormat; readonly messagesMax: number }) {
     this.#context = context;
-    this.#form = options.form;
+    this.#format = options.format;
     this.#messagesMax = options.messagesMax;
     this.#progress = new ProgressLine(context.terminal, context.platform.clock, "records");
   }
@@ -31,7 +31,7 @@ export class RecordPrinter {
 
   /** Prints the heading. Later calls have no effect. */
   heading(line: string): void {
-    if (this.#form !== "lines" || this.#hasHeading) return;
+    if (this.#format !== "lines" || this.#hasHeading) return;
     this.#hasHeading = true;
     this.#context.output.line(line);
     this.#context.output.line(RULE);
@@ -45,7 +45,7 @@ export class RecordPrinter {
     const { output, terminal } = this.#context;
     let printed = 0;
     while (printed < records.length && this.remaining > 0) {
-      writeRecord(output, this.#form, records[printed]!, partition);
+      writeRecord(output, this.#format, records[printed]!, partition);
       printed += 1;
       this.#consumed += 1;
     }
@@ -60,7 +60,7 @@ export class RecordPrinter {
 
   async footer(): Promise<void> {
     await this.#progress.end();
-    if (this.#form === "lines") {
+    if (this.#format === "lines") {
       this.#context.output.line(RULE);
       this.#context.output.line(`Consumed ${this.#consumed} message(s)`);
     }
@@ -69,8 +69,8 @@ export class RecordPrinter {
 }
 
 /** Writes one record. Except in JSON, keys and values are written unchanged, even if they are not valid UTF-8. */
-export function writeRecord(output: Output, form: RecordForm, record: StoredRecord, partition: PartitionId): void {
-  switch (form) {
+export function writeRecord(output: Output, format: RecordFormat, record: StoredRecord, partition: PartitionId): void {
+  switch (format) {
     case "raw":
       if (record.value !== null) output.bytes(record.value);
       break;

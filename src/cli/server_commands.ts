@@ -16,7 +16,7 @@ import type { LogTools } from "./log_command.ts";
 import type { CliParts } from "./main.ts";
 import type { RunningServer, StartHooks } from "./serve_command.ts";
 
-/** The production implementation of `CliParts`. `makeMemoryDisk` creates the disk that `--memory` uses. */
+/** The production implementation of `CliParts`. `createMemoryDisk` creates the disk that `--memory` uses. */
 export function serverCommands(createMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
   return {
     startServer: (platform, settings, hooks) => start(platform, settings, hooks, { createMemoryDisk, startNode }),

@@ -82,7 +82,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
     if (action === "create") await create(context, client, values, rules);
     else if (action === "list") await list(context, client);
     else {
-      await client.access.revokeToken(id!);
+      await client.security.revokeToken(id!);
       await context.output.lineNow(`✓ Revoked token ${id}`);
     }
     return EXIT_DONE;
@@ -101,7 +101,7 @@ async function create(
   rules: readonly AclRule[],
 ): Promise<void> {
   const expiresMs = days === undefined ? null : platform.clock.nowMs() + days * DAY_MS;
-  const { token, description } = await client.access.createToken({ name, rules, expiresMs });
+  const { token, description } = await client.security.createToken({ name, rules, expiresMs });
   await output.lineNow(token);
   const expiry = expiryText(expiresMs);
   await output.error(`✓ Created token ${description.id} (${name}), ${expiry}. It cannot be displayed again`);
@@ -109,7 +109,7 @@ async function create(
 
 async function list({ output }: CommandContext, client: NativeClient): Promise<void> {
   output.line("Tokens:");
-  for (const { id, name, rules, expiresMs } of await client.access.tokens()) {
+  for (const { id, name, rules, expiresMs } of await client.security.tokens()) {
     output.line(`  ${id} ${name}: ${rules.map(ruleText).join(", ")}; ${expiryText(expiresMs)}`);
   }
   await output.flush();

@@ -49,14 +49,14 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
     const password = action === "add" ? await readPassword(context, values.newPasswordFile) : "";
     client = await connectTo(context, values);
     if (action === "add") {
-      await client.access.setPassword(name!, password, platform);
+      await client.security.setPassword(name!, password, platform);
       output.line(`✓ Set the password of user ${name}`);
     } else if (action === "remove") {
-      await client.access.removeUser(name!);
+      await client.security.removeUser(name!);
       output.line(`✓ Removed user ${name}`);
     } else {
       output.line("Users:");
-      for (const user of await client.access.users()) {
+      for (const user of await client.security.users()) {
         output.line(`  ${user.name} (${user.credentials.map(({ mechanism }) => mechanism).join(", ")})`);
       }
     }

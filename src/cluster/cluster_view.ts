@@ -86,7 +86,7 @@ export class ClusterView {
   }
 
   /** Whether the node is up and not shutting down, and is therefore eligible for leadership. */
-  isStaying(node: NodeId): boolean {
+  isEligibleLeader(node: NodeId): boolean {
     return this.isUp(node) && !this.#stopping.has(node);
   }
 

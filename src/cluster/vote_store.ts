@@ -10,7 +10,7 @@ export function firstReplica(nodes: readonly NodeId[]): StoredReplica {
 
 /**
  * The initial state of a replica added to an existing partition. Its random incarnation ensures that votes and
- * acknowledgements of an earlier replica on this node are not attributed to it.
+ * acknowledgments of an earlier replica on this node are not attributed to it.
  */
 export function newReplica(random: Pick<Random, "uint32">): StoredReplica {
   const incarnation = 1 + random.uint32() * 2 ** 20 + (random.uint32() >>> 12);

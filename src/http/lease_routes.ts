@@ -150,11 +150,11 @@ async function acquireOrWait(
   waitMs: number,
 ): Promise<readonly AcquiredLease[]> {
   const { leases } = app.broker.groups;
-  const acquired = await leases.take(group, request).result;
+  const acquired = await leases.acquire(group, request).result;
   if (acquired.length > 0 || waitMs === 0 || app.admission.isStopping) return acquired;
   const { signal } = exchange.request;
   if (signal.aborted) return [];
-  const pending = leases.take(group, { ...request, waitMs });
+  const pending = leases.acquire(group, { ...request, waitMs });
   const cancel = (): void => pending.cancel();
   signal.addEventListener("abort", cancel, { once: true });
   try {

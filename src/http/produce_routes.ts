@@ -95,7 +95,7 @@ function respondWithOutcomes(
     return respond(exchange, 207, { results: partialResults(outcomes, recordCount, exchange.id) });
   }
   if (options.acks === "none") return respond(exchange, 202, {});
-  return respond(exchange, 200, acknowledgement(outcomes, recordCount), headers);
+  return respond(exchange, 200, acknowledgment(outcomes, recordCount), headers);
 }
 
 function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | undefined): ProduceOptions {
@@ -237,7 +237,7 @@ function headerBytes(text: string): Uint8Array {
   return bytes;
 }
 
-function acknowledgement(outcomes: readonly ProduceOutcome[], recordCount: number): CborInput {
+function acknowledgment(outcomes: readonly ProduceOutcome[], recordCount: number): CborInput {
   const acks: CborInput[] = [];
   const offsets: CborInput[] = new Array(recordCount);
   let weakest = DURABILITIES.length - 1;

@@ -47,7 +47,7 @@ export async function readPartition(
   });
   const cursorText = (): string =>
     encodeCursor({ kind: "partition", topicId: reader.topicId, partition, offset: reader.position(partition) });
-  const formPage = (page: Page) => ({
+  const encodePage = (page: Page) => ({
     ...pageRecords(page, exchange),
     cursor: cursorText(),
     next: reader.position(partition),
@@ -61,7 +61,7 @@ export async function readPartition(
     return await streamRecords(app, exchange, reader, {
       ...streamOptions(query),
       page: options,
-      encodePage: formPage,
+      encodePage,
       cursorText,
     });
   }
@@ -78,7 +78,7 @@ export async function readPartition(
       body: { ...pageRecords(page, exchange), cursor: cursorText(), next: reader.position(partition) },
     });
   }
-  return respond(exchange, 200, formPage(page));
+  return respond(exchange, 200, encodePage(page));
 }
 
 export async function readTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -106,7 +106,7 @@ export async function readTopic(app: HttpAppContext, exchange: Exchange, path: P
   });
   const cursorText = (): string =>
     encodeCursor({ kind: "all", topicId: reader.topicId, first: reader.first, offsets: reader.positions() });
-  const formPage = (page: Page) => ({
+  const encodePage = (page: Page) => ({
     ...pageRecords(page, exchange),
     cursor: cursorText(),
     tails: Object.fromEntries([...page.tails].sort(([a], [b]) => a - b)),
@@ -117,13 +117,13 @@ export async function readTopic(app: HttpAppContext, exchange: Exchange, path: P
     return await streamRecords(app, exchange, reader, {
       ...streamOptions(query),
       page: options,
-      encodePage: formPage,
+      encodePage,
       cursorText,
     });
   }
   const page = await readOnce(app, exchange, reader, options, query);
   if (exchange.accepted === "value") return rawValueResponse(exchange, page.records[0], { "log-cursor": cursorText() });
-  return respond(exchange, 200, formPage(page));
+  return respond(exchange, 200, encodePage(page));
 }
 
 /** Reads one page. Long-polls only if no records are available and the request has a `wait` parameter. */

@@ -183,8 +183,7 @@ export class TopicReader {
   async #buildPage(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
     // Reserve memory again, because decompressed batches are larger than the fetched bytes.
     const maxBytes = this.#app.memory.reserve(options.maxBytes);
-    const release = (): void =>
-      parts.forEach(({ batches }) => batches.forEach(({ refCount: lease }) => lease?.release()));
+    const release = (): void => parts.forEach(({ batches }) => batches.forEach(({ refCount }) => refCount?.release()));
     try {
       return { ...await this.#fillPage(parts, { ...options, maxBytes }), release };
     } catch (thrown) {

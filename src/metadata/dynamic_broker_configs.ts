@@ -45,7 +45,7 @@ export const DYNAMIC_BROKER_CONFIGS: ReadonlyMap<string, TopicSettingName> = new
 ]);
 
 export interface BrokerConfigChange {
-  /** Null: the cluster-wide defaults. */
+  /** The node to configure, or null for the cluster-wide defaults. */
   readonly node: NodeId | null;
   /** A null value removes the config. */
   readonly config: Readonly<Record<string, string | null>>;
@@ -69,7 +69,10 @@ export class DynamicBrokerConfigs {
     this.#nodeId = nodeId;
   }
 
-  /** The configs that a topic inherits on this node. Internal topics inherit none: coordinators rely on theirs. */
+  /**
+   * The configs that a topic inherits on this node. Internal topics inherit none, because coordinators
+   * depend on their fixed configs.
+   */
   inheritedBy(topic: string): TopicConfig {
     return isInternalTopic(topic) ? {} : this.#topicDefaults;
   }

@@ -9,14 +9,14 @@ const RESERVED = new Set([".", "..", "__cluster_metadata"]);
  * They also make the name safe to use as a directory name.
  */
 export function validateTopicName(name: string): string | null {
-  const message = "Topic name is invalid:";
-  if (name === "") return `${message} the empty string is not allowed`;
-  if (RESERVED.has(name)) return `${message} '${name}' is not allowed`;
+  const prefix = "Topic name is invalid:";
+  if (name === "") return `${prefix} the empty string is not allowed`;
+  if (RESERVED.has(name)) return `${prefix} '${name}' is not allowed`;
   if (name.length > LIMITS.topicNameCharsMax) {
-    return `${message} the length of '${name}' is longer than the max allowed length ${LIMITS.topicNameCharsMax}`;
+    return `${prefix} the length of '${name}' is longer than the max allowed length ${LIMITS.topicNameCharsMax}`;
   }
   if (TOPIC_NAME_REGEXP.test(name)) return null;
-  return `${message} '${name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'`;
+  return `${prefix} '${name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'`;
 }
 
 /** Throws `invalid_topic` if the name is invalid. */

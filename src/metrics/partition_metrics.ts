@@ -84,7 +84,7 @@ export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
   let omitted = 0;
   for (const lag of groups.ownLags()) {
     if (own.length === LIMITS.metricsLagSeriesMax) {
-      omitted = groups.ownPositions - own.length;
+      omitted = groups.ownOffsetCount - own.length;
       break;
     }
     own.push(lag);

@@ -16,7 +16,7 @@ import type { PreferredElection } from "../metadata/cluster_status.ts";
 export interface ReassignmentReconcilerOptions {
   readonly topics: { values(): Iterable<Topic> };
   /** Undefined on a standalone broker. */
-  readonly view: Pick<ClusterView, "isStaying"> | undefined;
+  readonly view: Pick<ClusterView, "isEligibleLeader"> | undefined;
   readonly clock: Clock;
   /** The time for which a node must be up before it regains its preferred leaderships. */
   readonly settings: Pick<Settings, "preferredLeaderMs">;
@@ -79,7 +79,7 @@ export class ReassignmentReconciler {
   #isStable(node: NodeId): boolean {
     const { view, clock, settings: { preferredLeaderMs } } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (view?.isStaying(node) !== true) this.#availableSinceMs.delete(node);
+    if (view?.isEligibleLeader(node) !== true) this.#availableSinceMs.delete(node);
     else if (!this.#availableSinceMs.has(node)) this.#availableSinceMs.set(node, nowMs);
     return nowMs - (this.#availableSinceMs.get(node) ?? nowMs) >= preferredLeaderMs;
   }
@@ -91,7 +91,7 @@ export class ReassignmentReconciler {
     const preferred = preferredOf(topic, replica);
     if (preferred === null) return "leads_already";
     const { view, clock } = this.#options;
-    if (view?.isStaying(preferred) !== true || !replica.transferLeadershipTo(preferred)) return "not_available";
+    if (view?.isEligibleLeader(preferred) !== true || !replica.transferLeadershipTo(preferred)) return "not_available";
     return await waitForLeader(preferred, replica, clock) ? "elected" : "not_available";
   }
 }

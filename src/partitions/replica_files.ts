@@ -145,10 +145,10 @@ export class ReplicaFiles {
    */
   async collectGarbage(isBeingRemoved: (topicId: string) => boolean): Promise<string[]> {
     const { state, store, table, metadata } = this.#options;
-    const isSpared = (topicId: string, partition: PartitionId): boolean =>
+    const isRetained = (topicId: string, partition: PartitionId): boolean =>
       isBeingRemoved(topicId) || state.rowOf(partitionName(topicId, partition))?.since === -1;
     const statusOf = (topicId: string, partition: PartitionId): PartitionStatus => {
-      if (table.hasPartition(topicId, partition) || isSpared(topicId, partition)) return "known";
+      if (table.hasPartition(topicId, partition) || isRetained(topicId, partition)) return "known";
       const since = state.rowOf(partitionName(topicId, partition))?.since ?? Infinity;
       // A row that is newer than the metadata means that the metadata was restored from a backup.
       return since <= metadata.appliedOffset ? "deleted" : "unknown";
@@ -160,7 +160,7 @@ export class ReplicaFiles {
     const { strays, isComplete } = await store.removeOrphans({
       statusOf,
       isDirectoryKnown: (topic, partition, topicId) =>
-        table.hasDirectory(topic, partition, topicId) || isSpared(topicId, partition),
+        table.hasDirectory(topic, partition, topicId) || isRetained(topicId, partition),
     });
     if (isComplete && obsoleteGroups.length > 0) {
       await tryStorageWork(async () => {

@@ -16,7 +16,7 @@ import type { ConfigChange } from "../metadata/topic_config.ts";
 export type Acks = "none" | "leader" | "all";
 
 /**
- * The durability that an acknowledgement guarantees:
+ * The durability that an acknowledgment guarantees:
  *
  * - `memory`: held only in this process (`--memory`).
  * - `os`: in the page cache, so it survives a process crash.

@@ -63,7 +63,10 @@ export interface RaftLog {
   readonly voters: VoterSet;
   /** The end offset of the batch that holds `voters`, or 0 for the initial voter set. */
   readonly votersOffset: Offset;
-  /** The newest voter set must not be sent or committed yet: the driver is still recording outside the log that it exists. */
+  /**
+   * True while the driver is still recording, outside the log, that the newest voter set exists. Until then, that set
+   * must not be sent or committed.
+   */
   readonly isStoringVoters?: boolean;
   /** The voter set of a log that ends at `endOffset`. */
   votersAt(endOffset: Offset): VoterSet;

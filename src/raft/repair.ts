@@ -14,7 +14,7 @@ export class Repair {
   readonly id: number;
   /** The replica's epoch when the loss was noticed. It acknowledged nothing in a later epoch before the loss. */
   readonly epoch: Epoch;
-  /** An offset in the current leader's log that covers everything the replica may have lost. Null: not known yet. */
+  /** An offset in the current leader's log that covers everything the replica may have lost, or null if unknown. */
   target: Offset | null = null;
   #requests = 0;
   #requestedMs = -Infinity;

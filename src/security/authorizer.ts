@@ -22,7 +22,7 @@ export interface Authorizer {
   /**
    * Returns an error if the client is unauthenticated or its credentials have expired or been revoked, otherwise null.
    */
-  end(): SentinelError | null;
+  authenticationError(): SentinelError | null;
   /** A null `name` checks whether the operation is allowed on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
   /** Records an action of the client in the audit log, for example "deleted topic orders". */
@@ -31,24 +31,25 @@ export interface Authorizer {
 
 /** Allows everything. Used for the administrator, and for anonymous clients of a broker without a secret. */
 export function allowAll(principal: Principal): Authorizer {
-  return { principal, end: () => null, allows: () => true };
+  return { principal, authenticationError: () => null, allows: () => true };
 }
 
 /** Denies everything with the given error. */
 export function denyAll(reason: SentinelError): Authorizer {
-  return { principal: { kind: "anonymous" }, end: () => reason, allows: () => false };
+  return { principal: { kind: "anonymous" }, authenticationError: () => reason, allows: () => false };
 }
 
-/** Evaluates the current rules on every check. Denies everything once `end` returns an error. */
+/** Evaluates the current rules on every check. Denies everything once `authenticationError` returns an error. */
 export function aclAuthorizer(
   rules: () => readonly (AclRule | Acl)[],
   principal: Principal,
-  end: () => SentinelError | null,
+  authenticationError: () => SentinelError | null,
 ): Authorizer {
   return {
     principal,
-    end,
-    allows: (operation, resource, name) => end() === null && isAllowed(rules(), operation, resource, name),
+    authenticationError,
+    allows: (operation, resource, name) =>
+      authenticationError() === null && isAllowed(rules(), operation, resource, name),
   };
 }
 
@@ -61,7 +62,7 @@ export function authorizationError(
   resource: Resource,
   name: string | null,
 ): SentinelError {
-  const authenticationError = authorizer.end();
+  const authenticationError = authorizer.authenticationError();
   if (authenticationError !== null) return authenticationError;
   const target = resource === "cluster" ? "the cluster" : name === null ? `any ${resource}` : `${resource} ${name}`;
   const detail = `${

@@ -143,8 +143,8 @@ export class SecurityStore implements SecurityApi {
       return new SentinelError("unauthenticated", `Token ${entry.name} was revoked`);
     }
     if (entry.expiresMs === null || this.#options.clock.nowMs() < entry.expiresMs) return null;
-    const end = new Date(entry.expiresMs).toISOString();
-    return new SentinelError("unauthenticated", `Token ${entry.name} expired at ${end}`);
+    const expiry = new Date(entry.expiresMs).toISOString();
+    return new SentinelError("unauthenticated", `Token ${entry.name} expired at ${expiry}`);
   }
 
   /** Throws `notReadyError` if that is set. */
@@ -234,7 +234,7 @@ export class SecurityStore implements SecurityApi {
         name,
         credentials: [...credentials].map(([mechanism, { iterations }]) => ({ mechanism, iterations })),
       }))
-      .sort((remaining, right) => (remaining.name < right.name ? -1 : 1));
+      .sort((left, right) => (left.name < right.name ? -1 : 1));
   }
 
   removePasswords(user: string, mechanism?: ScramMechanism): Promise<void> {

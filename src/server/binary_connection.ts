@@ -20,10 +20,10 @@ export interface ProtocolSession {
    * Handles one request and resolves to its response, or to null if the request has none. A rejection closes the
    * connection, because it means that the protocol could not even encode an error response.
    *
-   * Calls are made in frame order, so work before the first `await` is also ordered. `lease` is one reference to the
+   * Calls are made in frame order, so work before the first `await` is also ordered. `refCount` is one reference to the
    * memory of `body`: release it after the last use, or never.
    */
-  handle(body: Uint8Array, lease: RefCount | null): Promise<readonly Uint8Array[] | null>;
+  handle(body: Uint8Array, refCount: RefCount | null): Promise<readonly Uint8Array[] | null>;
   /** False until the client has authenticated. Undefined if authentication is not required. */
   readonly isSignedIn?: boolean;
   /** The monotonic time until which the connection reads nothing, because the client exceeded a quota. */
@@ -185,7 +185,7 @@ export class BinaryConnection {
   checkTimeouts(nowMonotonicMs: number): void {
     if (this.#grpc !== null) return this.#grpc.checkTimeouts(nowMonotonicMs);
     const { connectionIdleMsMax, frameReadMsMax, authMsMax } = this.#limits;
-    const writeStallMsMax = this.#share.isWanted
+    const writeStallMsMax = this.#share.isContended
       ? this.#limits.responseStallMsMax
       : this.#limits.connectionWriteStallMsMax;
     if (nowMonotonicMs - this.#openedMs > authMsMax && this.#isUnauthenticated()) {
@@ -318,12 +318,12 @@ export class BinaryConnection {
   }
 
   /** Dispatches a frame to the session of its protocol. */
-  #start(body: Uint8Array, lease: RefCount | null): void {
+  #start(body: Uint8Array, refCount: RefCount | null): void {
     const session = this.#sessionFor(frameType(body));
     this.#requestsInFlight += 1;
     this.#heldBytes += body.length;
     this.#hold();
-    const reply = session.handle(body, lease);
+    const reply = session.handle(body, refCount);
     if (session.repliesInOrder === true) {
       const before = this.#lastInOrder;
       this.#lastInOrder = this.#finishRequest(session, reply, body.length, before);

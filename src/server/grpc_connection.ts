@@ -114,7 +114,7 @@ export class GrpcConnection {
     const stalledMs = nowMs - this.#lastWrittenMs;
     if (this.#isWriting && stalledMs > connectionWriteStallMsMax) {
       this.abort(`the client did not read its responses for ${connectionWriteStallMsMax} ms`, "warn");
-    } else if (this.#options.share.isWanted && this.#session.isSending && stalledMs > responseStallMsMax) {
+    } else if (this.#options.share.isContended && this.#session.isSending && stalledMs > responseStallMsMax) {
       this.abort(`the client read nothing for ${responseStallMsMax} ms while response memory was exhausted`, "warn");
     } else if (this.#session.isInsideFrame && idleMs > frameReadMsMax) {
       this.abort(`a frame was still incomplete after ${frameReadMsMax} ms`, "warn");

@@ -98,8 +98,8 @@ export class BudgetShare {
   }
 
   /** True if other connections are waiting for memory. */
-  get isWanted(): boolean {
-    return this.#budget.isFull || this.#budget.responses.isWanted;
+  get isContended(): boolean {
+    return this.#budget.isFull || this.#budget.responses.isContended;
   }
 
   /** True if the shared budget is exhausted. */

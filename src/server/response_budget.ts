@@ -37,7 +37,7 @@ export class ResponseBudget implements ReadMemory {
   }
 
   /** True if a read is waiting for memory. */
-  get isWanted(): boolean {
+  get isContended(): boolean {
     return !this.#waiting.isEmpty;
   }
 
@@ -70,7 +70,7 @@ export class ResponseBudget implements ReadMemory {
   }
 
   waitForCapacity(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
-    if (this.#hasCapacityFor(wantedBytes) && !this.isWanted) return null;
+    if (this.#hasCapacityFor(wantedBytes) && !this.isContended) return null;
     const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
     if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;
     return this.#waiting.join(wantedBytes);

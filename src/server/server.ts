@@ -119,8 +119,8 @@ export async function startServer(
 }
 
 /** Applies the node ID, and by default advertises this node's own address from `--cluster`. */
-function settingsOfNode(settings: Settings, { directory: { nodeId }, initialVoters: founders }: FormedNode): Settings {
-  const peer = founders.find(({ id }) => id === nodeId)?.address;
+function settingsOfNode(settings: Settings, { directory: { nodeId }, initialVoters }: FormedNode): Settings {
+  const peer = initialVoters.find(({ id }) => id === nodeId)?.address;
   // A loopback IP is replaced by the bound address. The name localhost is kept: TLS clients verify the advertised host.
   const isLoopbackIp = peer !== undefined && peer.host !== "localhost" && isLoopbackHost(peer.host);
   if (peer === undefined || (isLoopbackIp && isLoopbackHost(settings.host))) return { ...settings, nodeId };

@@ -37,7 +37,7 @@ export interface StoredReplica {
    * for a replica that was added later and learns the voters from its leader.
    */
   readonly voters: readonly ReplicaId[];
-  /** See `StoredLoss` in `raft/raft_output.ts` for both. */
+  /** `StoredLoss` in `raft/messages.ts` documents this field and `minEndOffset`. */
   readonly integrity?: "suspect" | "corrupt" | undefined;
   readonly minEndOffset?: Offset;
 }

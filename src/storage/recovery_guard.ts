@@ -17,7 +17,7 @@ export interface RecoveryGuard {
   onSuspectedLoss(): Promise<void>;
   /**
    * Whether this batch can be the first of its leader epoch. The batch checksum does not cover the epoch, and a corrupt
-   * epoch would make a stale log win elections. False: the tail is truncated at this batch.
+   * epoch would make a stale log win elections. If false, recovery truncates the log at this batch.
    */
   mayStartEpoch?(batch: RecordBatch): boolean;
 }

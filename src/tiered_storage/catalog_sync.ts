@@ -136,10 +136,10 @@ export class CatalogSync {
   async #enableTiering(): Promise<void> {
     const undecided = this.entries.filter(({ config }) => config[REMOTE_STORAGE] === undefined);
     for (const entry of undecided) {
-      const obstacle = tieredStorageConflict(entry);
-      if (obstacle === null) await this.#tier.topics.controller.alter(entry.name, {});
+      const conflict = tieredStorageConflict(entry);
+      if (conflict === null) await this.#tier.topics.controller.alter(entry.name, {});
       else if (!this.#loggedExclusions.has(entry.topicId)) {
-        this.#tier.log("warn", `Topic ${entry.name} is excluded from tiered storage: it has ${obstacle}`);
+        this.#tier.log("warn", `Topic ${entry.name} is excluded from tiered storage: it has ${conflict}`);
       }
     }
     this.#loggedExclusions = new Set(undecided.map(({ topicId }) => topicId));

@@ -33,7 +33,7 @@ const SEGMENT = z.lazy(() =>
     indexCrcs: z.tuple([count, count]),
     /** The CRC of the last batch. A leader uses it to verify that the manifest matches its own log. */
     lastBatchCrc: count,
-    /** The topic used to be compacted. */
+    /** Set if the segment may have offset gaps, because the topic used to be compacted. */
     hasGaps: z.literal(true).optional(),
     /** Set if the segment ends with Raft control batches: the offset of the first of them. */
     visibleEndOffset: count.optional(),

@@ -39,7 +39,7 @@ test("rpcMethods rejects an unknown method of ofGroup", async () => {
 
 test("the operation table has a public operation only if it filters its result or reveals nothing", () => {
   const unfiltered = OPERATIONS.filter(([, { acl, intercept }]) => acl === "public" && intercept === undefined);
-  deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownPositions", "isReady", "refreshIfUnknown"]);
+  deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownOffsetCount", "isReady", "refreshIfUnknown"]);
 });
 
 test("the operation table keeps internal operations out of the client API", () => {
@@ -54,7 +54,7 @@ test("dispatcher reports a denial in the way that each kind of operation reports
   throws(() => broker.describeTopic("orders"), denied);
   throws(() => broker.partitionsDefault, denied);
   await rejects(broker.createTopic("orders"), denied);
-  await rejects(broker.groups.leases.take("workers", { topics: ["orders"] } as never).result, denied);
+  await rejects(broker.groups.leases.acquire("workers", { topics: ["orders"] } as never).result, denied);
   equal(await broker.groups.delete("workers"), "unauthenticated");
 });
 

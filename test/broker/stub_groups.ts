@@ -4,7 +4,7 @@ import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
 
 export const NO_GROUPS: GroupsApi = {
   leases: {
-    take: () => ({ result: Promise.resolve([]), cancel: () => {} }),
+    acquire: () => ({ result: Promise.resolve([]), cancel: () => {} }),
     change: (_groupId, changes) => Promise.resolve(changes.map(() => ({ error: "lease_fenced" }))),
     retryDeadLetters: () => Promise.resolve(0),
   },
@@ -25,6 +25,6 @@ export const NO_GROUPS: GroupsApi = {
   delete: () => Promise.resolve("unknown_group"),
   lags: () => Promise.resolve([]),
   ownLags: () => [].values(),
-  ownPositions: 0,
+  ownOffsetCount: 0,
   lagsMs: () => Promise.resolve([]),
 };

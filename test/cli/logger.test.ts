@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
 import { createLogger } from "../../src/cli/logger.ts";
@@ -28,15 +28,15 @@ test("createLogger() drops lines that cannot be written and reports the count af
   const log = createLogger(terminal, platform.clock, "text");
   terminal.isFull = true;
   log("info", "one");
-  await turn();
+  await nextTick();
   log("error", "two");
-  await turn();
+  await nextTick();
   assert.equal(terminal.errors, "");
   terminal.isFull = false;
   log("info", "three");
-  await turn();
+  await nextTick();
   log("info", "four");
-  await turn();
+  await nextTick();
   assert.deepEqual(messages(terminal), ["[INFO] three", "[WARN] Dropped 2 log lines", "[INFO] four"]);
 });
 
@@ -50,7 +50,7 @@ test("createLogger() queues at most 1,000 lines for a slow reader and reports ho
   // The first line is being written while 1,000 more are queued.
   for (let line = 0; line < 1_005; line++) log("info", `line ${line}`);
   openGate();
-  await turn();
+  await nextTick();
   const logged = messages(terminal);
   assert.equal(logged.length, 1_002);
   assert.equal(logged[1_000], "[INFO] line 1000");
@@ -62,7 +62,7 @@ test("createLogger() writes each event as one line without control characters", 
     const terminal = new FailingTerminal([]);
     const log = createLogger(terminal, platform.clock, format);
     log("warn", "Client a\r\nb\x1b[2J\x1b]0;title\x07c\x9b31md\u2028e sent nothing");
-    await turn();
+    await nextTick();
     assert.match(terminal.errors, /^[^\p{Cc}]*Client a[^\p{Cc}]* sent nothing[^\p{Cc}]*\n$/u, format);
   }
 });

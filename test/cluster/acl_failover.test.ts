@@ -40,7 +40,11 @@ function authenticatorOf(broker: Broker): Promise<Authenticator> {
  * Sends a change to a random node and retries after retryable errors. The changes are idempotent, so a retry after an
  * unknown outcome is safe.
  */
-async function change(cluster: TestCluster, random: SeededRandom, request: (access: SecurityApi) => Promise<unknown>) {
+async function change(
+  cluster: TestCluster,
+  random: SeededRandom,
+  request: (security: SecurityApi) => Promise<unknown>,
+) {
   while (true) {
     try {
       await request(random.pick(cluster.brokers).routed.security);
@@ -76,16 +80,16 @@ test("ACLs and quotas converge on every node after random creates, deletes, rest
       const failure = failing === null ? null : cluster.crashNode(failing, "lost", random);
       if (action < 4) {
         const created = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
-        await change(cluster, random, (access) => access.createAcls(created));
+        await change(cluster, random, (security) => security.createAcls(created));
         for (const each of created) acls.set(keyOf(each), each);
       } else if (action < 7) {
         const filter = randomFilter(random);
-        await change(cluster, random, (access) => access.deleteAcls([filter]));
+        await change(cluster, random, (security) => security.deleteAcls([filter]));
         const fields = Object.entries(filter) as [keyof Acl, string][];
         for (const [key, each] of acls) if (fields.every(([name, value]) => each[name] === value)) acls.delete(key);
       } else {
         const quota = randomQuota(random);
-        await change(cluster, random, (access) => access.alterQuotas([quota]));
+        await change(cluster, random, (security) => security.alterQuotas([quota]));
         const { limits, ...entity } = quota;
         const all = Object.entries({ ...quotas.get(entityOf(quota))?.limits, ...limits });
         const remaining = Object.fromEntries(all.filter(([, rate]) => rate !== null));
@@ -124,14 +128,14 @@ test("a restarted node authorizes no certificate based on metadata from a contro
 async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
   const newest = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
   await cluster.until(() =>
-    cluster.brokers.every(({ metadataOffset, securityStore: accounts }) =>
-      metadataOffset >= newest && accounts.notReadyError === null
+    cluster.brokers.every(({ metadataOffset, securityStore }) =>
+      metadataOffset >= newest && securityStore.notReadyError === null
     )
   );
   for (const broker of cluster.brokers) {
-    const { security: access } = broker.routed;
-    deepEqual(access.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);
-    deepEqual(formatQuotas(access.quotas()), formatQuotas(quotas), when);
+    const { security } = broker.routed;
+    deepEqual(security.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);
+    deepEqual(formatQuotas(security.quotas()), formatQuotas(quotas), when);
     const authenticator = await authenticatorOf(broker);
     for (const user of USERS) {
       for (const from of [CLIENT_HOST, OTHER_HOST]) {

@@ -11,7 +11,7 @@ const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 async function acquire(broker: Broker, group: string): Promise<readonly number[]> {
   const terms = { mode: "ordered", leaseMs: 10_000, attemptsMax: null } as const;
   const request = { ...terms, topics: ["orders"], recordsMax: 10, bytesMax: 1_000, waitMs: 0 };
-  const leases = await broker.groups.leases.take(group, request).result;
+  const leases = await broker.groups.leases.acquire(group, request).result;
   return leases.flatMap(({ records }) => records.map(({ offset }) => offset));
 }
 
@@ -28,18 +28,20 @@ test("leases: the coordinator keeps a committed offset that is above a leader's 
   const committed = { topic: "orders", partition: 0, offset: 3, leaderEpoch: -1, metadata: "" };
   await coordinator.routed.groups.commitOffsets(group, NO_MEMBER, [committed]);
 
-  const { partitionClient: leaders } = coordinator;
+  const { partitionClient } = coordinator;
   const stale: Partial<PartitionClient> = {
     partitionStates: async (topics) =>
-      (await leaders.partitionStates(topics)).map((states) => states.map((each) => ({ ...each, highWatermark: 2 }))),
+      (await partitionClient.partitionStates(topics)).map((states) =>
+        states.map((each) => ({ ...each, highWatermark: 2 }))
+      ),
   };
-  coordinator.partitionClient = new Proxy(leaders, {
+  coordinator.partitionClient = new Proxy(partitionClient, {
     get: (from, name) => {
       const member = Reflect.get(stale, name) ?? Reflect.get(from, name);
       return typeof member === "function" ? member.bind(from) : member;
     },
   });
   deepEqual(await acquire(coordinator, group), []);
-  coordinator.partitionClient = leaders;
+  coordinator.partitionClient = partitionClient;
   deepEqual(await acquire(coordinator, group), [3]);
 });

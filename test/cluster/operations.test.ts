@@ -216,11 +216,11 @@ deepTest("a token is valid on every node once created, and on none once revoked"
   const world = new OperatorFixture();
   const nodes = await world.bootstrap(THREE, { secretFile: "/secret" });
   const known = (): number[] => [nodes[2], nodes[3]].map(({ broker }) => broker.security.tokens().length);
-  const { security: access } = nodes[1].broker;
+  const { security } = nodes[1].broker;
   const rules = [{ permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" }] as const;
-  await world.done(access.createToken({ name: "app", rules, expiresMs: null }));
+  await world.done(security.createToken({ name: "app", rules, expiresMs: null }));
   assert.deepEqual(known(), [1, 1]);
-  await world.done(access.revokeToken(access.tokens()[0]!.id));
+  await world.done(security.revokeToken(security.tokens()[0]!.id));
   assert.deepEqual(known(), [0, 0]);
 });
 

@@ -164,7 +164,7 @@ deepTest("a forwarded fetch waits for memory unless its response is small", asyn
   assert.equal(memory.heldBytes, 0);
   memory.change(memory.bytesMax);
   await world.send(first, "orders", "x".repeat(LIMITS.smallRequestBytesMax));
-  await world.until(() => memory.isWanted, "a fetch that waits for memory");
+  await world.until(() => memory.isContended, "a fetch that waits for memory");
   await world.send(first, "orders", "three");
   assert.equal((await world.done(fetchAt(second, "orders", 0, 2, { memory }).result))[0]!.batches.length, 1);
   memory.change(-memory.bytesMax);

@@ -133,7 +133,7 @@ for (const engine of ENGINES) {
     const position = { topic: "orders", partition: 0, offset: 2, leaderEpoch: -1, metadata: "" };
     await cluster.done(groups.commitOffsets("g", NO_MEMBER, [position]));
     const terms = { mode: "ordered", leaseMs: 10_000, attemptsMax: null } as const;
-    const leased = groups.leases.take("g", {
+    const leased = groups.leases.acquire("g", {
       ...terms,
       topics: ["orders"],
       recordsMax: 9,

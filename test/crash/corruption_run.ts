@@ -92,7 +92,7 @@ async function corruptOnce(
   if (path.endsWith(".snapshot")) violations.push(...await recoveries.appendViolations(volume));
   if ("observed" in recovery) {
     const isReported = recovery.observed.topics.some(({ partitions }) =>
-      partitions.some(({ error: fault }) => fault !== null)
+      partitions.some(({ error }) => error !== null)
     );
     if (isReported) report.reported += 1;
   }

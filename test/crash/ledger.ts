@@ -52,7 +52,7 @@ export type LedgerEvent =
   | { readonly kind: "start reported"; readonly place: PartitionRef; readonly offset: number }
   /**
    * Compaction has started. Records that are superseded below `upTo` may be removed from now on, and so may tombstones
-   * below it if `removesTombstones` is set.
+   * below it if `tombstonesExpired` is set.
    */
   | {
     readonly kind: "compaction requested";

@@ -27,12 +27,12 @@ async function open() {
     client.close();
     await broker.stop();
   };
-  return { http: broker.http, ask: request, put, client, [Symbol.asyncDispose]: close };
+  return { http: broker.http, request, put, client, [Symbol.asyncDispose]: close };
 }
 
 test("group offsets can be committed and fetched, and report lag", async () => {
   await using fixture = await open();
-  const { http, ask: request, put, client } = fixture;
+  const { http, request, put, client } = fixture;
   assert.equal((await request("/v1/groups/g/offsets")).status, 404);
   const response = await put("/v1/groups/g/offsets", {
     offsets: [{ topic: "t", partition: 1, offset: 1, metadata: "here" }],
@@ -65,7 +65,7 @@ test("group offsets can be committed and fetched, and report lag", async () => {
 
 test("GET /v1/groups pages through groups by name, with members and lag", async () => {
   await using fixture = await open();
-  const { ask: request, put, client } = fixture;
+  const { request, put, client } = fixture;
   assert.deepEqual((await request("/v1/groups")).body, { groups: [] });
   for (const group of ["b", "a", "c ä"]) {
     await put(`/v1/groups/${encodeURIComponent(group)}/offsets`, {
@@ -107,7 +107,7 @@ test("GET /v1/groups pages through groups by name, with members and lag", async 
 
 test("group offsets report time lag, and recommitting the same offset does not count as progress", async () => {
   await using fixture = await open();
-  const { ask: request, put } = fixture;
+  const { request, put } = fixture;
   const commit = async (offset: number) => {
     const { body } = await put("/v1/groups/g/offsets", { offsets: [{ topic: "t", partition: 1, offset }] });
     return body.offsets[0];
@@ -126,7 +126,7 @@ test("group offsets report time lag, and recommitting the same offset does not c
 
 test("PUT group offsets rejects the entire request if one offset is invalid", async () => {
   await using fixture = await open();
-  const { ask: request, put } = fixture;
+  const { request, put } = fixture;
   const good = { topic: "t", partition: 0, offset: 0 };
   for (
     const [bad, status, code, pointer] of [

@@ -35,7 +35,7 @@ async function open(partitions = 1) {
     client.close();
     await broker.stop();
   };
-  return { broker, post, produce, take: acquire, ack, client, [Symbol.asyncDispose]: close };
+  return { broker, post, produce, acquire, ack, client, [Symbol.asyncDispose]: close };
 }
 
 const valuesOf = (leases: readonly Body[]) =>
@@ -43,7 +43,7 @@ const valuesOf = (leases: readonly Body[]) =>
 
 test("ordered leases give a partition to one worker at a time", async () => {
   await using fixture = await open();
-  const { produce, take: acquire, ack, client } = fixture;
+  const { produce, acquire, ack, client } = fixture;
   await produce([1, 2, 3, 4, 5]);
   const [first] = await acquire({ max: 3 });
   assert.deepEqual(valuesOf([first]), [1, 2, 3]);
@@ -64,7 +64,7 @@ test("ordered leases give a partition to one worker at a time", async () => {
 
 test("lease acks are idempotent for the last finishedLeasesMax leases", async () => {
   await using fixture = await open();
-  const { produce, take: acquire, ack } = fixture;
+  const { produce, acquire, ack } = fixture;
   await produce(Array.from({ length: LIMITS.finishedLeasesMax + 1 }, (_, at) => at));
   const acks = [];
   while (acks.length <= LIMITS.finishedLeasesMax) {
@@ -79,7 +79,7 @@ test("lease acks are idempotent for the last finishedLeasesMax leases", async ()
 
 test("lease long poll wakes on a new record, a nack or a lease expiry", async () => {
   await using fixture = await open();
-  const { produce, take: acquire, ack } = fixture;
+  const { produce, acquire, ack } = fixture;
   await produce([1]);
   const [first] = await acquire({ leaseMs: 60_000 });
   const waiting = acquire({ wait: 25 });
@@ -96,7 +96,7 @@ test("lease long poll wakes on a new record, a nack or a lease expiry", async ()
 
 test("shared leases split a partition, dead-letter a record that exhausts its attempts, and allow a retry", async () => {
   await using fixture = await open();
-  const { produce, take: acquire, ack, client, broker } = fixture;
+  const { produce, acquire, ack, client, broker } = fixture;
   await produce([1, 2, 3, 4]);
   const share = { mode: "share", attempts: 2 };
   const [[left], [right]] = [await acquire({ ...share, max: 2 }), await acquire({ ...share, max: 2 })];
@@ -129,7 +129,7 @@ test("shared leases split a partition, dead-letter a record that exhausts its at
 
 test("a group cannot use leases and the consumer protocol at the same time", async () => {
   await using fixture = await open();
-  const { produce, post, take: acquire, ack, client } = fixture;
+  const { produce, post, acquire, ack, client } = fixture;
   await produce([1]);
   const [lease] = await acquire();
   const membership = { topics: ["t"], sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 };
@@ -155,7 +155,7 @@ test("a group cannot use leases and the consumer protocol at the same time", asy
 
 test("lease routes point to the invalid field and enforce their limits exactly", async () => {
   await using fixture = await open();
-  const { produce, post, take: acquire } = fixture;
+  const { produce, post, acquire } = fixture;
   await produce([1]);
   const errorOf = async (body: object, path = "leases") => {
     const { status, body: problem } = await post(`/v1/groups/g/${path}`, body);

@@ -47,7 +47,7 @@ async function checkClient(
   };
   await check("ACL denied", "the client reports an authorization error and nothing is stored", async () => {
     const program = prepare(cache);
-    await admin.access.setPassword(user, PASSWORD, platform);
+    await admin.security.setPassword(user, PASSWORD, platform);
     const failure = await send(program(address, "closed", user, PASSWORD), ["no"]);
     assert(/authoriz|denied/i.test(failure ?? ""), failure ?? "the send succeeded");
     assert((await readAll(admin, "closed")).length === 0, "the record was stored");
@@ -86,11 +86,11 @@ try {
   });
   await admin.createTopic("closed");
   // The client may describe the topic "closed", but not write to it.
-  await admin.access.createAcls([
+  await admin.security.createAcls([
     aclSchema.parse({ principal: "User:*", operation: "describe", resource: "topic", name: "closed" }),
     aclSchema.parse({ principal: "User:*", operation: "write", resource: "topic", name: "open-", pattern: "prefixed" }),
   ]);
-  await admin.access.alterQuotas([{ user: null, limits: { producer_byte_rate: RATE } }]);
+  await admin.security.alterQuotas([{ user: null, limits: { producer_byte_rate: RATE } }]);
   const runs = selected.map((name) => ({ name, run: new ClientRun(name, "", `${name} access`) }));
   // Run the clients concurrently, because they are throttled most of the time.
   await Promise.all(

@@ -66,9 +66,9 @@ async function checkMethod({ capability, mechanism, tls, user }: typeof METHODS[
   });
   started.defer(() => admin.close());
   if (user !== null) {
-    await admin.access.setPassword(USER, PASSWORD, platform);
+    await admin.security.setPassword(USER, PASSWORD, platform);
     const rule = { principal: `User:${user}`, operation: "write", resource: "topic", name: "*" };
-    await admin.access.createAcls([aclSchema.parse(rule)]);
+    await admin.security.createAcls([aclSchema.parse(rule)]);
   }
   const what = mechanism === "" ? "records are stored" : `records are stored after authenticating with ${mechanism}`;
   for (const { run, prepare } of clients) {

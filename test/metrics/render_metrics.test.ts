@@ -153,7 +153,7 @@ test("readGroupLags() stops at metricsLagSeriesMax and reports the number of omi
         yield { ...lag, partition };
       }
     },
-    ownPositions: 3 * LIMITS.metricsLagSeriesMax,
+    ownOffsetCount: 3 * LIMITS.metricsLagSeriesMax,
     lagsMs: async (lags) => lags.map(() => 0),
   };
   const { rows, omitted } = await readGroupLags(Object.assign(broker, { groups }));

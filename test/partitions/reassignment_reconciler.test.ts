@@ -30,7 +30,7 @@ function startReconciler() {
     },
   }));
   const topics = { values: () => [{ entry: { assignment, moves }, replicas } as unknown as Topic] };
-  const view = { isStaying: (node: NodeId) => !unavailable.has(node) };
+  const view = { isEligibleLeader: (node: NodeId) => !unavailable.has(node) };
   const reconciler = new ReassignmentReconciler({ topics, view, clock, settings: LIMITS, finish: async () => {} });
   reconciler.start();
   const pass = (ms: number): string[] => {

@@ -38,10 +38,10 @@ deepTest("node without a quorum authenticates only the administrator and makes o
     connectNative(platform.network, platform.clock, address, { credentials: { user, password, platform }, ...options });
   const connectAdmin = () => connect("admin", (adminPasswords(secret) as readonly string[])[0]!);
   const admin = await connectAdmin();
-  const newToken = () => retried(() => admin.access.createToken({ name: "app", rules: RULES, expiresMs: null }));
+  const newToken = () => retried(() => admin.security.createToken({ name: "app", rules: RULES, expiresMs: null }));
   const [kept, revoked] = [await newToken(), await newToken()];
-  await retried(() => admin.access.setPassword("app", "password", platform));
-  await admin.access.revokeToken(revoked.description.id);
+  await retried(() => admin.security.setPassword("app", "password", platform));
+  await admin.security.revokeToken(revoked.description.id);
   admin.close();
   const lasting = await connect("app", "password", { reconnect: {} });
 

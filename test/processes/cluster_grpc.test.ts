@@ -29,7 +29,7 @@ async function tokenFor(operation: "read" | "write", address: string, secret: st
   try {
     const rule = { permission: "allow", resource: "topic", pattern: "literal", name: topic } as const;
     const rules = [{ ...rule, operation }, { ...rule, operation: "create" } as const];
-    const { token } = await admin.access.createToken({ name: operation, rules, expiresMs: null });
+    const { token } = await admin.security.createToken({ name: operation, rules, expiresMs: null });
     return { authorization: `Bearer ${token}` };
   } finally {
     admin.close();

@@ -66,7 +66,7 @@ export class FakeBroker implements BrokerApi {
   readonly counters: BrokerCounters = emptyCounters();
   readonly produceLatency: LatencyHistogram = new LatencyHistogram();
   readonly fetchLatency: LatencyHistogram = new LatencyHistogram();
-  readonly stepTimes: ProduceStageLatencies = new ProduceStageLatencies();
+  readonly produceStages: ProduceStageLatencies = new ProduceStageLatencies();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
   readonly security = NO_SECURITY;
@@ -449,7 +449,7 @@ export class FakeBroker implements BrokerApi {
   }
 
   nodeStats(): NodeStats {
-    const { counters, produceLatency, fetchLatency, stepTimes: produceStages, startedMonotonicMs } = this;
+    const { counters, produceLatency, fetchLatency, produceStages, startedMonotonicMs } = this;
     return { counters, produceLatency, fetchLatency, produceStages, startedMonotonicMs, lsm: null };
   }
 

@@ -109,13 +109,13 @@ export class RandomRun {
 
   #deliver(): void {
     const random = this.#random;
-    const { inFlight: flight } = this.#world;
+    const { inFlight } = this.#world;
     // Deliver several messages at a time and mostly in order, or the group would make little progress.
-    for (let count = 1 + random.below(6); count > 0 && flight.length > 0; count--) {
-      const at = random.below(10) === 0 ? random.below(flight.length) : 0;
-      const envelope = flight[at]!;
-      const isRepeated = random.below(20) === 0 && flight.length < 200;
-      if (!isRepeated) flight.splice(at, 1);
+    for (let count = 1 + random.below(6); count > 0 && inFlight.length > 0; count--) {
+      const at = random.below(10) === 0 ? random.below(inFlight.length) : 0;
+      const envelope = inFlight[at]!;
+      const isRepeated = random.below(20) === 0 && inFlight.length < 200;
+      if (!isRepeated) inFlight.splice(at, 1);
       if (!this.#isLost(envelope)) this.#world.deliver(envelope);
     }
   }

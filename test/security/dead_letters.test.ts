@@ -11,7 +11,7 @@ import { TestCluster } from "../cluster/cluster_fixture.ts";
 import { openBroker, produce, values } from "../broker/broker_fixture.ts";
 
 const DEAD = "orders.dead.g";
-const TAKE: AcquireRequest = {
+const ACQUIRE: AcquireRequest = {
   topics: ["orders"],
   mode: "share",
   leaseMs: 60_000,
@@ -35,7 +35,7 @@ function leasesOf(broker: Broker, ...grants: readonly string[]): LeasesApi {
 
 /** Leases the next record and nacks it. */
 async function fail(leases: LeasesApi, isDead = false): Promise<void> {
-  const [lease] = await leases.take("g", TAKE).result;
+  const [lease] = await leases.acquire("g", ACQUIRE).result;
   await leases.change("g", [{ kind: "nack", claim: parseLeaseToken(lease!.token), delayMs: 0, isDead }]);
 }
 
@@ -45,7 +45,7 @@ test("dead letters stay in their topic until a worker may create and write the d
   const { broker, clock } = opened;
   const acquireAs = async (...grants: string[]): Promise<void> => {
     clock.advance(LIMITS.deadLetterRetryMs);
-    await leasesOf(broker, "read orders", ...grants).take("g", TAKE).result;
+    await leasesOf(broker, "read orders", ...grants).acquire("g", ACQUIRE).result;
   };
   await produce(broker, "orders", "a");
   await fail(leasesOf(broker, "read orders"));
@@ -75,9 +75,9 @@ test("a worker without ACLs or quota does not delay dead letters for other worke
       await broker.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
       broker.securityStore.quotaFor("app", "").use("producer_byte_rate", 1_000_000);
     }
-    for (let count = 0; count < 3; count++) deepEqual(await denied.take("g", TAKE).result, []);
+    for (let count = 0; count < 3; count++) deepEqual(await denied.acquire("g", ACQUIRE).result, []);
     equal(errors.length, 1, obstacle);
-    await broker.groups.leases.take("g", TAKE).result;
+    await broker.groups.leases.acquire("g", ACQUIRE).result;
     deepEqual(await values(broker, DEAD), ["a"], obstacle);
   }
 });
@@ -87,7 +87,7 @@ test("a dead-letter nack and ordered leases with limited attempts are denied wit
   await produce(opened.broker, "orders", "a");
   const leases = leasesOf(opened.broker, "read orders");
   const denied = { code: "forbidden_topic", message: /"write" permission on topic orders\.dead\.g/ };
-  await rejects(leases.take("g", { ...TAKE, mode: "ordered" }).result, denied);
+  await rejects(leases.acquire("g", { ...ACQUIRE, mode: "ordered" }).result, denied);
   await rejects(fail(leases, true), denied);
 });
 
@@ -126,7 +126,7 @@ test("moving and retrying dead letters count against the caller's produce quota"
   for (const value of [large, "b"]) await produce(broker, "orders", value);
   await fail(leases);
   await fail(leases);
-  await leases.take("g", TAKE).result;
+  await leases.acquire("g", ACQUIRE).result;
   equal((await values(broker, DEAD)).length, 1, "the first record used up the quota");
   await rejects(leases.retryDeadLetters("g", "orders"), { code: "overloaded", message: /producer_byte_rate/ });
   clock.advance(60_000);
@@ -143,7 +143,7 @@ test("the caller's ACLs and quota apply when another node coordinates the group"
   await other.routed.produceRecords("orders", records, { acks: "all" });
   const reader = leasesOf(other, "read orders");
   await fail(reader);
-  await reader.take("g", TAKE).result;
+  await reader.acquire("g", ACQUIRE).result;
   deepEqual(other.topicNames(), ["orders"]);
 
   await other.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);

@@ -212,7 +212,7 @@ test("consumer quota counts fetches, leases and key lookups", async () => {
         maxBytes: 10_000,
       }).result,
     leases: (view) =>
-      view.groups.leases.take("workers", {
+      view.groups.leases.acquire("workers", {
         topics: ["orders"],
         mode: "share",
         recordsMax: 1,

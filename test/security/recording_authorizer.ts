@@ -6,7 +6,7 @@ export function recordingAuthorizer(): Authorizer & { readonly checked: Set<stri
   return {
     checked,
     principal: { kind: "user", name: "test" },
-    end: () => null,
+    authenticationError: () => null,
     allows(operation, resource) {
       checked.add(`${operation} ${resource}`);
       return true;

@@ -46,7 +46,7 @@ const PUBLIC_OPERATIONS = new Set([
   "topicNameById",
   "groups.list",
   "groups.ownLags",
-  "groups.ownPositions",
+  "groups.ownOffsetCount",
   "refreshIfUnknown",
 ]);
 

@@ -65,7 +65,7 @@ test("server allows only health checks without credentials, and accepts tokens u
   const admin = await server.native(server.admin);
   await admin.createTopic("orders");
   const rule = { permission: "allow", operation: "read", resource: "topic", pattern: "prefixed", name: "ord" } as const;
-  const { token, description } = await admin.access.createToken({ name: "shop", rules: [rule], expiresMs: null });
+  const { token, description } = await admin.security.createToken({ name: "shop", rules: [rule], expiresMs: null });
   equal((await server.http("/v1/topics/orders/records", token)).status, 200);
   const forbidden = await server.http("/v1/topics/other/records", token);
   equal(forbidden.status, 403);
@@ -77,7 +77,7 @@ test("server allows only health checks without credentials, and accepts tokens u
   equal((await reader.fetch({ topic: "orders", partition: 0, offset: 0 })).next, 0);
   await rejects(reader.deleteTopic("orders"), { code: "forbidden_topic" });
 
-  await admin.access.revokeToken(description.id);
+  await admin.security.revokeToken(description.id);
   const revoked = await server.http("/v1/topics/orders/records", token);
   deepEqual([revoked.status, revoked.headers.get("www-authenticate")], [
     401,
@@ -91,7 +91,7 @@ test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothin
   await using server = await openServer();
   const { platform } = server;
   const admin = await server.native(server.admin);
-  await admin.access.setPassword("app", "right", platform);
+  await admin.security.setPassword("app", "right", platform);
   const topics = {
     topics: null,
     allowAutoTopicCreation: false,
@@ -115,7 +115,7 @@ test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothin
   equal((await client.ask(saslHandshakeApi, 1, { mechanism: "GSSAPI" }))!.errorCode, 33);
   equal(await client.plain("app", "right"), 0);
   equal((await client.ask(saslHandshakeApi, 1, { mechanism: "PLAIN" }))!.errorCode, 34);
-  await admin.access.removeUser("app");
+  await admin.security.removeUser("app");
   equal(await client.ask(metadataApi, 12, topics), null, "a removed user must be rejected from the next request");
   admin.close();
 });
@@ -178,7 +178,7 @@ test("server applies ACLs from Kafka admin requests to open connections", async 
   const [admin, app] = [await server.kafka(), await server.kafka()];
   equal(await admin.plain("admin", server.password), 0);
   const native = await server.native(server.admin);
-  await native.access.setPassword("app", "a", platform);
+  await native.security.setPassword("app", "a", platform);
   for (const topic of ["orders", "other"]) await native.createTopic(topic);
   equal(await app.plain("app", "a"), 0);
   const see = async () => {
@@ -251,13 +251,13 @@ test("server applies ACLs from Kafka admin requests to open connections", async 
 test("server exposes no secret in logs, metrics, settings or responses", async () => {
   await using server = await openServer();
   const admin = await server.native(server.admin);
-  await admin.access.setPassword("app", "a password of somebody", server.platform);
+  await admin.security.setPassword("app", "a password of somebody", server.platform);
   const rules = (["topic", "group", "cluster"] as const).map((resource) => (
     { permission: "allow", operation: "all", resource, pattern: "literal", name: "*" } as const
   ));
-  const { token } = await admin.access.createToken({ name: "all", rules, expiresMs: null });
+  const { token } = await admin.security.createToken({ name: "all", rules, expiresMs: null });
   const wrong = `${token.slice(0, -1)}~`;
-  const texts = [JSON.stringify([await admin.access.tokens(), await admin.access.users()])];
+  const texts = [JSON.stringify([await admin.security.tokens(), await admin.security.users()])];
   for (const path of ["/metrics", "/v1/tokens", "/v1/cluster", "/v1/limits", "/v1/nothing", `/v1/tokens/${"x"}`]) {
     for (const each of [token, wrong, undefined]) texts.push((await server.http(path, each)).text);
   }
@@ -275,19 +275,19 @@ test("server writes an audit log of security changes and topic deletions, but no
   await using server = await openServer();
   const admin = await server.native(server.admin);
   const rule = { permission: "allow", operation: "all", resource: "topic", pattern: "literal", name: "a" } as const;
-  const { token } = await admin.access.createToken({ name: "deploy", rules: [rule], expiresMs: null });
-  const { id } = (await admin.access.tokens())[0]!;
+  const { token } = await admin.security.createToken({ name: "deploy", rules: [rule], expiresMs: null });
+  const { id } = (await admin.security.tokens())[0]!;
   const deploy = await server.native({ token });
   await deploy.createTopic("a");
   await deploy.deleteTopic("a");
-  await rejects(deploy.access.revokeToken(id));
-  await admin.access.revokeToken(id);
-  await admin.access.setPassword("ada", "a long password", server.platform);
-  await admin.access.createAcls([{ ...rule, principal: "User:ada", host: "*" }]);
-  await admin.access.deleteAcls([{}]);
-  await admin.access.alterQuotas([{ user: "ada", limits: { producer_byte_rate: 1 } }]);
-  await admin.access.removeUser("ada");
-  await rejects(admin.access.removeUser("ada"));
+  await rejects(deploy.security.revokeToken(id));
+  await admin.security.revokeToken(id);
+  await admin.security.setPassword("ada", "a long password", server.platform);
+  await admin.security.createAcls([{ ...rule, principal: "User:ada", host: "*" }]);
+  await admin.security.deleteAcls([{}]);
+  await admin.security.alterQuotas([{ user: "ada", limits: { producer_byte_rate: 1 } }]);
+  await admin.security.removeUser("ada");
+  await rejects(admin.security.removeUser("ada"));
   for (const client of [admin, deploy]) client.close();
   deepEqual(server.lines.filter((line) => /^(User|Token) /.test(line)).map((line) => line.split(":")[0]), [
     `User admin created token ${id}`,

@@ -157,10 +157,10 @@ test("buffer reuse waits until the batch is written, even with acks=0", async ()
   await withServer(platform, async (server, connect) => {
     await server.broker.createTopic(TOPIC, { partitions: 1 });
     const { promise: opened, resolve: open } = Promise.withResolvers<void>();
-    const { promise: held, resolve: noteHeld } = Promise.withResolvers<void>();
+    const { promise: held, resolve: onHeld } = Promise.withResolvers<void>();
     disk.before = async ({ operation, path }) => {
       if (operation !== "write" || !path.includes(`${TOPIC}-0/`) || !path.endsWith(".log")) return;
-      noteHeld();
+      onHeld();
       await opened;
     };
     const producer = await connect();

@@ -23,11 +23,11 @@ test("ResponseBudget grants nothing while requests use the entire shared budget"
   budget.change(1_000);
   const reservation = budget.responses.waitForCapacity(100);
   ok(reservation !== null);
-  equal(budget.responses.isWanted, true);
+  equal(budget.responses.isContended, true);
   budget.change(-99);
-  equal(budget.responses.isWanted, true);
+  equal(budget.responses.isContended, true);
   budget.change(-1);
-  equal(budget.responses.isWanted, false);
+  equal(budget.responses.isContended, false);
 });
 
 test("ResponseBudget admits waiting reads in FIFO order and accounts for each grant", async () => {
@@ -59,7 +59,7 @@ test("ResponseBudget admits waiting reads in FIFO order and accounts for each gr
   responses.change(-200);
   await turns();
   deepEqual(admitted, ["second 0", "first 300", "third 300"]);
-  equal(responses.isWanted, false);
+  equal(responses.isContended, false);
 });
 
 test("ResponseBudget admits waiting reads one at a time with default-sized grants", () => {

@@ -82,7 +82,7 @@ export class LeaseActor {
     const world = this.#world;
     const { epoch } = world.leases;
     const request = { topics: [LEASE_TOPIC], mode: this.#mode, bytesMax: 100_000, attemptsMax: null, ...limits };
-    const acquired = await this.#request((broker) => broker.groups.leases.take(LEASE_GROUP, request).result) ?? [];
+    const acquired = await this.#request((broker) => broker.groups.leases.acquire(LEASE_GROUP, request).result) ?? [];
     for (const { token, records } of acquired) {
       const { generation } = parseLeaseToken(token)!;
       world.check(() => world.leases.onGranted(generation, records.map(({ offset }) => offset), epoch));

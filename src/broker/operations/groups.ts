@@ -185,7 +185,7 @@ export const GROUP_OPERATIONS = {
     ...ofGroup("delete"),
   }),
 
-  /** Omits each lag whose group or topic the caller may not describe. So does `ownLags`. */
+  /** Like `ownLags`, omits each lag whose group or topic the caller may not describe. */
   lags: operation({
     handle: groupLags,
     acl: "public",
@@ -206,7 +206,7 @@ export const GROUP_OPERATIONS = {
   }),
 
   /** Needs no ACL, because a total does not reveal which groups read which topics. */
-  ownPositions: property({ handle: (node: BrokerNode) => node.groups.ownPositions, acl: "public", route: "local" }),
+  ownOffsetCount: property({ handle: (node: BrokerNode) => node.groups.ownOffsetCount, acl: "public", route: "local" }),
 
   /** Returns null for each lag whose group or topic the caller may not describe. */
   lagsMs: operation({
@@ -224,8 +224,9 @@ export const GROUP_OPERATIONS = {
 
 /** Workers need the same ACLs as group members. Dead letters are produced with the worker's own ACLs and quota. */
 export const LEASE_OPERATIONS = {
-  take: cancelableOperation({
-    handle: (node: BrokerNode, groupId: string, request: AcquireRequest) => node.groups.leases.take(groupId, request),
+  acquire: cancelableOperation({
+    handle: (node: BrokerNode, groupId: string, request: AcquireRequest) =>
+      node.groups.leases.acquire(groupId, request),
     // In ordered mode, a record that cannot be dead-lettered would block its partition, so reject the request up front.
     // In share mode, the record only waits for a worker that may move it.
     acl: (caller, [groupId, { topics, mode, attemptsMax }], node) =>

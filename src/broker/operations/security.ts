@@ -14,7 +14,7 @@ import type { BrokerNode } from "../broker_node.ts";
 import { onCluster, operation, property, syncOperation } from "./operation.ts";
 
 export const SECURITY_OPERATIONS = {
-  /** Returns those of `operations` that the caller may perform on a resource. */
+  /** Returns the subset of `operations` that the caller may perform on a resource. */
   allowed: syncOperation({
     handle: (_node: BrokerNode, operations: readonly AclOperation[], _resource: Resource, _name: string) => operations,
     acl: "public",

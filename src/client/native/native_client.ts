@@ -136,7 +136,7 @@ async function handshake(client: NativeClient, options: NativeClientOptions): Pr
   const hello = await client.hello(clientName);
   if (!hello.authRequired || credentials === undefined) return hello;
   if ("token" in credentials) return await client.hello(clientName, credentials.token);
-  await client.access.authenticate(credentials);
+  await client.security.authenticate(credentials);
   return await client.hello(clientName);
 }
 
@@ -151,7 +151,7 @@ export class NativeClient {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly groups: GroupClient;
-  readonly access: SecurityAdmin;
+  readonly security: SecurityAdmin;
   readonly placement: ClusterAdmin;
   #reconnects: boolean;
 
@@ -163,7 +163,7 @@ export class NativeClient {
     const request: SendRequest = (name, request, schema, waitMs = 0) =>
       this.#request(name, request, schema, this.#requestTimeoutMs + waitMs);
     this.groups = new GroupClient(request);
-    this.access = new SecurityAdmin(request);
+    this.security = new SecurityAdmin(request);
     this.placement = new ClusterAdmin(request);
   }
 

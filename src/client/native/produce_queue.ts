@@ -22,7 +22,7 @@ export interface QueuedRequest {
   readonly partition: PartitionId | null;
 }
 
-/** Why the queue failed. All records before `next` are stored. No later ones are, unless `isIndeterminate` is true. */
+/** Why the queue failed. All records before `next` are stored. Later records may be stored only if `isAmbiguous`. */
 export interface ProduceFailure {
   readonly reason: unknown;
   /** The record that the broker rejected, or null if the failure is not specific to one record. */
@@ -74,7 +74,7 @@ export class ProduceQueue {
   #inFlight: SentRequest[] = [];
   /** The next sequence number of each partition written to so far. */
   readonly #sequences = new Map<PartitionId, number>();
-  /** Partitions that have state for this producer. Others accept any sequence number, so pipelining is unsafe there. */
+  /** Partitions that have state for this producer. Others accept any sequence, so pipelining to them is unsafe. */
   readonly #knownPartitions = new Set<PartitionId>();
   #isPaused = false;
   #change = Promise.withResolvers<void>();

@@ -11,9 +11,10 @@ export interface OpenedTransport {
 
 /** Callbacks that let a program report reconnection to its user. */
 export interface ConnectionHooks {
-  /** Called when the connection is lost and the first attempt to reconnect has failed. `onBack` follows on success. */
+  /** Called when the connection is lost and the first attempt to reconnect has failed. */
   readonly onLost?: (reason: Error) => void;
-  readonly onBack?: () => void;
+  /** Called when the connection is restored, but only after `onLost`. */
+  readonly onReconnected?: () => void;
 }
 
 /** The minimum and maximum delay between connection attempts. */
@@ -113,7 +114,7 @@ export class ReconnectingTransport implements Transport {
         if (this.#isClosed) return transport.close();
         this.#transport = transport;
         this.#clusterId = clusterId;
-        if (isReported) this.#hooks.onBack?.();
+        if (isReported) this.#hooks.onReconnected?.();
         return this.#next.resolve(transport);
       } catch (thrown) {
         // Retry on retryable errors too: a node that has just started may not have loaded its users yet.

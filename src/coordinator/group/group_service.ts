@@ -41,7 +41,7 @@ import type {
 } from "./groups_api.ts";
 import { TimeLag } from "./lag.ts";
 
-export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "partitionClient" | "counters" | "access"> {
+export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "partitionClient" | "counters" | "quotas"> {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
@@ -260,7 +260,7 @@ export class GroupService implements GroupsApi {
     }
   }
 
-  get ownPositions(): number {
+  get ownOffsetCount(): number {
     return this.#coordinator.totals.committedOffsets;
   }
 
@@ -311,7 +311,7 @@ export class GroupService implements GroupsApi {
     }
   }
 
-  /** Returns the state machine for the group, or an error if this node cannot serve it. Null: no group ever existed. */
+  /** Returns the group's state machine, an error if this node cannot serve it, or null if no group ever existed. */
   #stateMachineFor(groupId: string): GroupStateMachine | ErrorCode | null {
     if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
     if (groupId === "") return "invalid_group_id";

@@ -122,7 +122,7 @@ export interface GroupsApi {
   /** Like `lags`, for all groups that this node coordinates, in creation order. */
   ownLags(): IterableIterator<GroupLag>;
   /** The number of committed offsets in the groups that this node coordinates. Not filtered by ACLs. */
-  readonly ownPositions: number;
+  readonly ownOffsetCount: number;
   /**
    * For each entry, the age in milliseconds of the first uncommitted record: 0 if there is no lag, null if unknown.
    * Reads the log for at most `groupLagReadsMax` entries.

@@ -64,8 +64,8 @@ export class IdempotencyCoordinator {
       throw new SentinelError("invalid_parameter", "An idempotency key requires acks to be leader or all");
     }
     const hash = requestHash(records, options.expectedOffset);
-    const { topics, producing } = this.#options;
-    const topic = topics.get(name) ?? await producing.createFor(name, records);
+    const { topics, produceService } = this.#options;
+    const topic = topics.get(name) ?? await produceService.createFor(name, records);
     if (!this.#runtime.isOpen) await this.#runtime.prepare();
     if (this.#runtime.isLoading) await this.#runtime.whenLoaded();
     const machine = this.#runtime.of(key);

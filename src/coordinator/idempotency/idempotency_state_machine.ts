@@ -54,7 +54,7 @@ import { outcomesOf, remainingRecords, routeOf, scopedKey, storedRanges, topicId
 
 export interface IdempotencyStateMachineOptions {
   readonly topics: TopicRegistry;
-  readonly producing: ProduceService;
+  readonly produceService: ProduceService;
   readonly buffers: BufferPool;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
@@ -188,7 +188,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
 
   #start(request: IdempotentRequest): Promise<IdempotentResult> {
     const { topic, records, options, scopedKey, hash } = request;
-    const remaining = this.#options.producing.route(topic.entry.name, records, topic.entry.partitions);
+    const remaining = this.#options.produceService.route(topic.entry.name, records, topic.entry.partitions);
     const replicas = remaining.map(({ partition }) => replicaOf(topic, partition));
     for (const replica of replicas) if (replica.isLeader) assertExpectedOffset(replica, options);
     if (replicas.every(({ failure }) => failure !== null)) throw replicas[0]!.failure;
@@ -276,7 +276,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
         epoch,
         firstSequence: runs[at]![1],
       });
-      appends.push(this.#options.producing.appendToPartition(topic, run, batches, options));
+      appends.push(this.#options.produceService.appendToPartition(topic, run, batches, options));
     }
     if (nonLocal.length > 0) appends.push(this.#appendOnOtherNodes(attempt, intent, nonLocal));
     return (await Promise.all(appends)).flat();
@@ -309,7 +309,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     used: IdleProducer | null,
     replayed: boolean,
   ): Promise<IdempotentResult> {
-    const durability = this.#options.producing.durabilityOf(topic, options);
+    const durability = this.#options.produceService.durabilityOf(topic, options);
     const result: StoredResult = { type: "answer", hash, route, pieces: ranges, durability };
     const timestamp = this.#options.clock.nowMs();
     let isStored = true;
@@ -345,7 +345,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
       this.#appendTombstone(scopedKey);
     } else this.#table.end(scopedKey, { state: "interrupted", intent, landed }, this.#options.clock.nowMs());
     if (mismatch?.ok === false) throw mismatch.error;
-    const durability = this.#options.producing.durabilityOf(topic, attempt.options);
+    const durability = this.#options.produceService.durabilityOf(topic, attempt.options);
     const stored = outcomesOf(intent.route, attempt.landed, ackOf(topic, durability));
     return { replayed: false, outcomes: [...stored, ...outcomes] };
   }

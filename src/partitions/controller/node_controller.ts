@@ -74,9 +74,9 @@ export class NodeController {
   /** Runs on the controller. See `PLACEMENT_OPERATIONS.removeNode`. */
   remove(node: NodeId): Promise<void> {
     return this.#options.nodes.leave(node, (staying) => {
-      const obstacle = validateNodeRemoval(node, { ...this.#layout, staying });
-      if (obstacle !== null) {
-        throw new SentinelError("invalid_parameter", `Node ${node} cannot be removed: ${obstacle}`);
+      const reason = validateNodeRemoval(node, { ...this.#layout, staying });
+      if (reason !== null) {
+        throw new SentinelError("invalid_parameter", `Node ${node} cannot be removed: ${reason}`);
       }
     });
   }

@@ -44,7 +44,7 @@ export interface ProducerOptions {
   readonly compression: Compression;
   readonly buffers: BufferPool;
   readonly autoCreate: boolean;
-  /** True if the broker has no disk, in which case acknowledgements report the durability `memory`. */
+  /** True if the broker has no disk, in which case acknowledgments report the durability `memory`. */
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
   readonly stageLatencies: ProduceStageLatencies;
@@ -349,7 +349,7 @@ export class ProduceService {
     }
   }
 
-  /** Returns the durability that an acknowledgement guarantees. */
+  /** Returns the durability that an acknowledgment guarantees. */
   durabilityOf(topic: Topic, options: ProduceOptions): AckDurability {
     if (this.#options.inMemory || options.acks === "none") return "memory";
     return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;

@@ -65,11 +65,11 @@ const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
 export function operationsOn(
   resource: Exclude<Resource, "cluster">,
   name: string,
-  { security: access }: BrokerApi,
+  { security }: BrokerApi,
 ): number {
-  return operationBits(access.allowed(SUPPORTED[resource], resource, name));
+  return operationBits(security.allowed(SUPPORTED[resource], resource, name));
 }
 
-export function operationsOnCluster({ security: access }: BrokerApi): number {
-  return operationBits(access.allowed(SUPPORTED.cluster, "cluster", CLUSTER));
+export function operationsOnCluster({ security }: BrokerApi): number {
+  return operationBits(security.allowed(SUPPORTED.cluster, "cluster", CLUSTER));
 }

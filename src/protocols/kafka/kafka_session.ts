@@ -119,7 +119,7 @@ export class KafkaSession {
     if (isSchemaError(key)) return this.#reject(key.error);
     const handler = this.#registry.get(key.apiKey);
     if (handler === undefined) return this.#reject(`Unsupported API key ${key.apiKey}`);
-    const authError = this.#services.saslSession?.broker.authorizer.end() ?? null;
+    const authError = this.#services.saslSession?.broker.authorizer.authenticationError() ?? null;
     if (authError !== null && !PRE_AUTH_APIS.has(key.apiKey)) {
       return this.#reject(`${handler.api.name} request rejected: ${authError.message}`);
     }

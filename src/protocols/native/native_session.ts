@@ -122,7 +122,7 @@ export class NativeSession {
       if (name === null) {
         throw new SentinelError("unsupported_version", `unknown message type ${formatMessageType(type)}`);
       }
-      const authError = this.#context.saslSession?.broker.authorizer.end() ?? null;
+      const authError = this.#context.saslSession?.broker.authorizer.authenticationError() ?? null;
       if (authError !== null && !PRE_AUTH_APIS.has(name)) throw authError;
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();

@@ -54,7 +54,7 @@ export class FrameStream {
   }
 
   /** One reference to the memory of the frame that `next` last returned. */
-  get lease(): RefCount | null {
+  get refCount(): RefCount | null {
     return this.#decoder.refCount;
   }
 
@@ -88,7 +88,7 @@ export class FrameStream {
   }
 
   /**
-   * Queues a frame and returns its stream position, for `mayHaveLeft`. Does nothing if the connection is closed.
+   * Queues a frame and returns its stream position, for `mayHaveBeenSent`. Does nothing if the connection is closed.
    * `onSent` is called when the payload's memory can be reused; it is never called if the connection closes first.
    */
   send(type: number, correlationId: number, payload: readonly Uint8Array[] = [], onSent?: () => void): number {
@@ -104,7 +104,7 @@ export class FrameStream {
   }
 
   /** Returns true if the peer may have received any part of the frame at this position. */
-  mayHaveLeft(position: number): boolean {
+  mayHaveBeenSent(position: number): boolean {
     return position < this.#writtenBytes;
   }
 

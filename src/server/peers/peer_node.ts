@@ -203,8 +203,8 @@ export class PeerNode {
   #handleFrame(frame: Frame, stream: FrameStream, calls: RpcServer | null): void {
     this.#markAlive();
     if (frame.type === PEER_FRAMES.raft) {
-      this.#events?.onFrame(this.#options.id, frame.payload, stream.lease);
-      stream.lease?.release();
+      this.#events?.onFrame(this.#options.id, frame.payload, stream.refCount);
+      stream.refCount?.release();
     } else if (frame.type === PEER_FRAMES.ping) stream.send(PEER_FRAMES.pong, 0);
     else calls?.handleFrame(frame);
   }

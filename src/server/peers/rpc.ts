@@ -67,7 +67,7 @@ export class RpcClient {
 
   #fail(id: number, detail: string): void {
     const request = this.#end(id);
-    request?.reject(new RpcError(detail, this.#stream.mayHaveLeft(request.position)));
+    request?.reject(new RpcError(detail, this.#stream.mayHaveBeenSent(request.position)));
   }
 
   #end(id: number): InFlightRequest | undefined {

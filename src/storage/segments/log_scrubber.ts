@@ -54,10 +54,10 @@ export class LogScrubber implements Scrubbing {
 
   async #scrub(segment: Segment, throttle: ScrubThrottle): Promise<readonly CorruptRange[] | null> {
     const storage = this.#storage;
-    const { truncations: cuts } = storage;
+    const { truncations } = storage;
     const found = await this.#read(segment, throttle);
     if (found === null || !this.#isSealed(segment)) return null;
-    if (found.length > 0 && cuts !== storage.truncations) return null;
+    if (found.length > 0 && truncations !== storage.truncations) return null;
     if (found.some(({ path }) => path === segment.logPath)) segment.invalidateChecks();
     const isIndexWrong = found.some(({ path }) => path !== segment.logPath);
     const areIndexesRebuilt = isIndexWrong && await this.#repair(segment);

@@ -54,7 +54,7 @@ function open(responses: (Error | { readonly value: unknown })[] = []) {
     }
     return await result;
   };
-  return { calls: forwarder, clock, asked: calledNodes, metadata, settled };
+  return { forwarder, clock, calledNodes, metadata, settled };
 }
 
 const ownedBy = (...nodes: (number | null)[]) => ({
@@ -63,7 +63,7 @@ const ownedBy = (...nodes: (number | null)[]) => ({
 });
 
 test("Forwarder retries on each new leader until the call succeeds", async () => {
-  const { calls: forwarder, asked: calledNodes, settled } = open([NOT_LEADER, UNSENT, { value: 5 }]);
+  const { forwarder, calledNodes, settled } = open([NOT_LEADER, UNSENT, { value: 5 }]);
   const args = ["orders", 0, 5] as const;
   equal(
     await settled(forwarder.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], NOT_IDEMPOTENT).result),
@@ -73,7 +73,7 @@ test("Forwarder retries on each new leader until the call succeeds", async () =>
 });
 
 test("Forwarder fails with not_leader if there is no leader within forwardTimeoutMs", async () => {
-  const { calls: forwarder, clock, settled } = open();
+  const { forwarder, clock, settled } = open();
   await rejects(settled(forwarder.forward(ownedBy(null), "allocateProducerId", [], IDEMPOTENT).result), {
     code: "not_leader",
   });
@@ -81,7 +81,7 @@ test("Forwarder fails with not_leader if there is no leader within forwardTimeou
 });
 
 test("Forwarder stops waiting for a leader once the broker is closed", async () => {
-  const { calls: forwarder, clock, settled } = open();
+  const { forwarder, clock, settled } = open();
   const pending = forwarder.forward(ownedBy(null), "allocateProducerId", [], IDEMPOTENT).result;
   forwarder.isClosed = true;
   await rejects(settled(pending), { code: "not_leader" });
@@ -91,28 +91,28 @@ test("Forwarder stops waiting for a leader once the broker is closed", async () 
 for (const [what, lost] of Object.entries({ "the response": LOST, "leadership": OUTCOME_UNKNOWN })) {
   test(`Forwarder retries only idempotent calls when ${what} is lost`, async () => {
     const again = open([lost, { value: 7n }]);
-    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], IDEMPOTENT).result), 7n);
+    equal(await again.settled(again.forwarder.forward(ownedBy(2), "allocateProducerId", [], IDEMPOTENT).result), 7n);
     const once = open([lost, { value: 7n }]);
     await rejects(
-      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], NOT_IDEMPOTENT).result),
+      once.settled(once.forwarder.forward(ownedBy(2), "allocateProducerId", [], NOT_IDEMPOTENT).result),
       (thrown: SentinelError) => {
         deepEqual([thrown.code, thrown.details], ["timed_out", { outcome: "unknown" }]);
         return true;
       },
     );
-    deepEqual(once.asked, [2]);
+    deepEqual(once.calledNodes, [2]);
   });
 }
 
 test("Forwarder returns the remote node's error unchanged", async () => {
-  const { calls: forwarder, settled } = open([new SentinelError("topic_exists", "The topic already exists")]);
+  const { forwarder, settled } = open([new SentinelError("topic_exists", "The topic already exists")]);
   await rejects(settled(forwarder.forward(ownedBy(2), "createTopic", ["orders", {}], NOT_IDEMPOTENT).result), {
     code: "topic_exists",
   });
 });
 
 test("Forwarder waits until a metadata change is applied locally before it returns", async () => {
-  const { calls: forwarder, metadata } = open([{ value: undefined }]);
+  const { forwarder, metadata } = open([{ value: undefined }]);
   let isSettled = false;
   const changed = forwarder.forward(ownedBy(2), "createTopic", ["orders", {}], NOT_IDEMPOTENT).result.then(() =>
     void (isSettled = true)
@@ -125,7 +125,7 @@ test("Forwarder waits until a metadata change is applied locally before it retur
 });
 
 test("Forwarder waits for its metadata to catch up with the caller's, and returns not_leader on timeout", async () => {
-  const { calls: forwarder, metadata, settled } = open();
+  const { forwarder, metadata, settled } = open();
   const sendRpc = async () =>
     decodeRpcResponse(
       await settled(
@@ -139,7 +139,7 @@ test("Forwarder waits for its metadata to catch up with the caller's, and return
 });
 
 test("Forwarder rejects unknown methods, malformed requests and requests after stop()", async () => {
-  const { calls: forwarder, settled } = open();
+  const { forwarder, settled } = open();
   const sendRpc = async (request: Uint8Array) => {
     const outcome = decodeRpcResponse(await settled(forwarder.handleRpc(request).result));
     return "error" in outcome ? outcome.error.code : null;

@@ -13,7 +13,7 @@ test("produce stores a record exactly once despite lost requests and responses",
   await using broker = await startBroker();
   await using proxy = await startHostileProxy(broker.http);
   const retriedCodes: string[] = [];
-  const { log, assertNoTimers: assertQuiet } = testClient(proxy.url, {
+  const { log, assertNoTimers } = testClient(proxy.url, {
     onRetry: (error) => retriedCodes.push(error.code),
   });
   const faults: Fault[] = [
@@ -43,7 +43,7 @@ test("produce stores a record exactly once despite lost requests and responses",
     retriedCodes.every((code) => code === "unreachable" || code === "unexpected_response"),
     retriedCodes.join(),
   );
-  assertQuiet();
+  assertNoTimers();
 });
 
 for (const [name, codec] of Object.entries(CODECS)) {
@@ -52,7 +52,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
     await using proxy = await startHostileProxy(broker.http);
     await testClient(broker.http).log.produce("orders", numbers(300).map((value) => ({ value, key: "k".repeat(50) })));
     for (const stream of [false, true]) {
-      const { log, assertNoTimers: assertQuiet } = testClient(proxy.url, {}, codec);
+      const { log, assertNoTimers } = testClient(proxy.url, {}, codec);
       proxy.faults.length = 0;
       proxy.faults.push(
         ...(stream
@@ -62,7 +62,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
       const records = await collect(log.consume("orders", { stream, limit: 70 }), 300);
       assert.deepEqual(records.map((record) => record.json()), numbers(300));
       assert.equal(proxy.faults.length, 0);
-      assertQuiet();
+      assertNoTimers();
     }
   });
 }

@@ -14,7 +14,7 @@ const hasCode = (code: string) => (thrown: unknown): boolean => thrown instanceo
 for (const [name, codec] of Object.entries(CODECS)) {
   test(`${name}: produce and consume round-trip every kind of record`, async () => {
     await using broker = await startBroker({ partitions: 3 });
-    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers } = testClient(broker.http, {}, codec);
     const bytes = new Uint8Array([0, 255, 128]);
     const timestamp = 1_760_000_000_123;
     const positions = await log.produce("orders", [
@@ -46,12 +46,12 @@ for (const [name, codec] of Object.entries(CODECS)) {
       "1970-01-01T00:00:00.000Z",
     ]);
     assert.equal(typeof at(3).value, name === "json" ? "string" : "object");
-    assertQuiet();
+    assertNoTimers();
   });
 
   test(`${name}: consume yields each new record once and in order, by stream and by long poll`, async () => {
     await using broker = await startBroker();
-    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers } = testClient(broker.http, {}, codec);
     for (const stream of [false, true]) {
       const topic = `numbers-${stream}`;
       await log.topics.create(topic);
@@ -61,14 +61,14 @@ for (const [name, codec] of Object.entries(CODECS)) {
       }
       assert.deepEqual((await reading).map((record) => record.json()), Array.from({ length: 60 }, (_, at) => at));
     }
-    assertQuiet();
+    assertNoTimers();
   });
 }
 
 for (const [name, codec] of Object.entries(CODECS)) {
   test(`${name}: consumeLeases shares records among workers without loss or duplicates`, async () => {
     await using broker = await startBroker({ partitions: 3 });
-    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers } = testClient(broker.http, {}, codec);
     await log.produce("jobs", Array.from({ length: 30 }, (_, at) => ({ value: at, partition: at % 3 })));
     const done: number[] = [];
     const work = async (): Promise<void> => {
@@ -86,7 +86,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
     // A worker exits when all remaining records are leased to the other one, so repeat until all are processed.
     while (done.length < 30) await Promise.all([work(), work()]);
     assert.deepEqual(done.toSorted((left, right) => left - right), Array.from({ length: 30 }, (_, at) => at));
-    assertQuiet();
+    assertNoTimers();
   });
 }
 
@@ -134,7 +134,7 @@ test("read returns a cursor from which any client can resume", async () => {
 
 test("producer batches records into few requests and preserves their order", async () => {
   await using broker = await startBroker();
-  const { log, requests, assertNoTimers: assertQuiet } = testClient(broker.http);
+  const { log, requests, assertNoTimers } = testClient(broker.http);
   const producer = log.producer("orders", { bufferBytes: 10_000 });
   for (let at = 0; at < 500; at++) {
     await producer.ready;
@@ -145,7 +145,7 @@ test("producer batches records into few requests and preserves their order", asy
   const records = await collect(log.consume("orders", { follow: false }));
   assert.deepEqual(records.map((record) => record.json()), Array.from({ length: 500 }, (_, at) => at));
   await assert.rejects(producer.send({ value: 1 }), hasCode("closed"));
-  assertQuiet();
+  assertNoTimers();
 });
 
 test("producer fails only the invalid records, and flush reports the failure", async () => {
@@ -235,7 +235,7 @@ test("topics API creates idempotently, alters, lists and deletes topics", async 
 
 test("HttpClient calls reject with the abort reason and leave no timers", async () => {
   await using broker = await startBroker();
-  const { log, requests, assertNoTimers: assertQuiet } = testClient(broker.http);
+  const { log, requests, assertNoTimers } = testClient(broker.http);
   await log.topics.create("orders");
   for (const stream of [false, true]) {
     const stop = new AbortController();
@@ -255,7 +255,7 @@ test("HttpClient calls reject with the abort reason and leave no timers", async 
     log.topics.delete("orders", { signal }),
   ];
   for (const call of calls) await assert.rejects(call, (reason) => reason === "before");
-  assertQuiet();
+  assertNoTimers();
 });
 
 test("HttpClient's batch limits and error codes are consistent with the broker's", () => {

@@ -75,7 +75,7 @@ for (
     const proxy = await openDisconnectingProxy(network, opened.address, { disconnectsMax: 8, responses: 5 });
     const events: string[] = [];
     const client = await connectNative(network, clock, proxy.address, {
-      reconnect: { onLost: () => void events.push("lost"), onBack: () => void events.push("back") },
+      reconnect: { onLost: () => void events.push("lost"), onReconnected: () => void events.push("back") },
     });
     const sender = await RecordSender.open(client, clock, { topic: "t", isStream: true });
     for (let index = 1; index <= COUNT; index++) {

@@ -191,7 +191,7 @@ export class HostileClient {
     const random = this.#random;
     const group = this.#group(`leases${random.below(2)}`);
     this.#groups.add(group);
-    const acquired = await leases.take(group, {
+    const acquired = await leases.acquire(group, {
       topics: this.#list(2, () => TOPIC),
       mode: random.pick(["share", "share", "ordered"]),
       leaseMs: random.pick([LONG_MS, LIMITS.leaseMsMax]),
@@ -247,7 +247,7 @@ export class HostileClient {
     this.acknowledged.add("topic");
   }
 
-  async #changeAccess({ security: access }: BrokerApi): Promise<void> {
+  async #changeAccess({ security }: BrokerApi): Promise<void> {
     const random = this.#random;
     const rule = (): AclRule => ({
       permission: random.pick(["allow", "deny"]),
@@ -261,12 +261,12 @@ export class HostileClient {
     const password = { iterations: this.#number(4_096), salt: random.bytes(8), saltedPassword: random.bytes(32) };
     const limits = { producer_byte_rate: this.#number(1_000), request_percentage: this.#number(0.5) };
     await random.pick<() => Promise<unknown>>([
-      () => access.createAcls(this.#list(3, acl)),
-      () => access.deleteAcls([{ name: this.#text("name") }]),
-      () => access.createToken({ name, rules: this.#list(2, rule), expiresMs: this.#number(2 ** 50) }),
-      () => access.setPasswords(name, [{ mechanism: "SCRAM-SHA-256", ...password }]),
-      () => access.removePasswords(name),
-      () => access.alterQuotas([{ user: name, clientId: random.pick([null, this.#text("client")]), limits }]),
+      () => security.createAcls(this.#list(3, acl)),
+      () => security.deleteAcls([{ name: this.#text("name") }]),
+      () => security.createToken({ name, rules: this.#list(2, rule), expiresMs: this.#number(2 ** 50) }),
+      () => security.setPasswords(name, [{ mechanism: "SCRAM-SHA-256", ...password }]),
+      () => security.removePasswords(name),
+      () => security.alterQuotas([{ user: name, clientId: random.pick([null, this.#text("client")]), limits }]),
     ])();
     this.acknowledged.add("access");
   }
@@ -274,14 +274,20 @@ export class HostileClient {
 
 /** What one node has loaded from the metadata log. */
 export function metadataOf(broker: BrokerApi): unknown {
-  const { security: access } = broker;
+  const { security } = broker;
   const topics = broker.topicNames().map((name) => [
     name,
     broker.describeTopic(name)!.topicId,
     broker.partitionCount(name),
     broker.describeTopicConfig(name),
   ]);
-  return { topics, acls: access.acls({}), tokens: access.tokens(), users: access.users(), quotas: access.quotas() };
+  return {
+    topics,
+    acls: security.acls({}),
+    tokens: security.tokens(),
+    users: security.users(),
+    quotas: security.quotas(),
+  };
 }
 
 function offsetsOf(outcomes: readonly ProduceOutcome[]): unknown {

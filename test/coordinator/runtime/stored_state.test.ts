@@ -164,11 +164,11 @@ test("OffsetCommit stores no value that would be loaded as another one", async (
 
 test("metadata log rejects a record that no table could apply, and stays writable", async () => {
   await using first = await start();
-  const { security: access } = first.broker;
+  const { security } = first.broker;
   const rejected = { code: "invalid_parameter", message: /Rejected a write to the metadata log/ };
-  await rejects(access.createAcls([ACL, { ...ACL, host: "no address" }]), rejected);
-  await rejects(access.setPasswords("app", [{ ...PASSWORD, iterations: NaN }]), rejected);
-  await rejects(access.alterQuotas([{ user: "app", limits: { request_percentage: Infinity } }]), rejected);
+  await rejects(security.createAcls([ACL, { ...ACL, host: "no address" }]), rejected);
+  await rejects(security.setPasswords("app", [{ ...PASSWORD, iterations: NaN }]), rejected);
+  await rejects(security.alterQuotas([{ user: "app", limits: { request_percentage: Infinity } }]), rejected);
   await first.broker.createTopic("later");
   await using again = await restart(first);
   deepEqual([again.broker.topicNames(), again.broker.security.acls({}).acls, again.errors], [
@@ -249,11 +249,11 @@ test("group coordinator grants no leases to a group with an invalid lease until 
   const { key } = encodeGroupRecord({ type: "lease", ...source, value: null });
   await using second = await restart(first, { "__consumer_offsets-0": [{ key, value: bytesOf({}) }] });
   second.clock.advance(LIMITS.offsetsExpiryCheckMs);
-  await rejects(second.broker.groups.leases.take("g", ACQUIRE).result, { code: "coordinator_unavailable" });
-  equal((await second.broker.groups.leases.take("h", ACQUIRE).result).length, 1);
+  await rejects(second.broker.groups.leases.acquire("g", ACQUIRE).result, { code: "coordinator_unavailable" });
+  equal((await second.broker.groups.leases.acquire("h", ACQUIRE).result).length, 1);
   equal(await second.broker.groups.delete("g"), null);
   await using third = await restart(second);
-  equal((await third.broker.groups.leases.take("g", ACQUIRE).result).length, 1);
+  equal((await third.broker.groups.leases.acquire("g", ACQUIRE).result).length, 1);
 });
 
 test("idempotency coordinator rejects only the keys whose records are invalid, and the broker starts", async () => {
@@ -297,8 +297,8 @@ test("metadata log replaces an invalid deny ACL with deny-all ACLs that the admi
   for (const [principal, denied] of [["User:app", ["app"]], [7, ["app", "web"]]] as const) {
     await using first = await start();
     await first.broker.security.createAcls([ACL]);
-    const deniedUsers = ({ securityStore: accounts }: Broker) =>
-      ["app", "web"].filter((user) => !isAllowed(accounts.rulesOf(user, "10.0.0.1"), "read", "topic", "orders"));
+    const deniedUsers = ({ securityStore }: Broker) =>
+      ["app", "web"].filter((user) => !isAllowed(securityStore.rulesOf(user, "10.0.0.1"), "read", "topic", "orders"));
     const invalid = { type: "acl", ...ACL, principal, permission: "deny", operation: "unknown" };
     await using second = await restart(first, metadata(invalid));
     deepEqual(deniedUsers(second.broker), denied);
@@ -316,8 +316,12 @@ test("metadata log revokes the previous credentials of a user or token whose rec
   const rules = [{ ...rule, operation: "read", resource: "topic" } as const];
   const { token, description: { id } } = await first.broker.security.createToken({ name: "t", rules, expiresMs: null });
   await using again = await restart(first, metadata({ type: "user", name: "app" }, { type: "token", id }));
-  const { securityStore: accounts } = again.broker;
-  deepEqual([accounts.userOf("app"), accounts.tokenOf(token), again.errors.length], [undefined, undefined, 2]);
+  const { securityStore } = again.broker;
+  deepEqual([securityStore.userOf("app"), securityStore.tokenOf(token), again.errors.length], [
+    undefined,
+    undefined,
+    2,
+  ]);
 });
 
 test("metadata log fails startup at an invalid record that cannot be skipped without losing data", async () => {

@@ -1,11 +1,11 @@
 import type { PartitionChecker } from "./checker.ts";
 
 /** I20: offsets are contiguous from the log start to the log end, except in the compacted range, where they ascend. */
-export const denseOffsets: PartitionChecker = ({ start, end, records, error: fault }, { compactedUpTo }) => {
+export const denseOffsets: PartitionChecker = ({ start, end, records, error }, { compactedUpTo }) => {
   if (compactedUpTo > 0) return gapsAboveCompacted(records, start, end, compactedUpTo);
   const wrong = records.findIndex((record, index) => record.offset !== start + index);
   if (wrong >= 0) return [`I20: offset ${records[wrong]!.offset}, expected ${start + wrong}`];
-  if (fault === null && start + records.length !== end) {
+  if (error === null && start + records.length !== end) {
     return [`I20: ${records.length} records from offset ${start}, but the log ends at ${end}`];
   }
   return [];

@@ -112,9 +112,14 @@ test("joinCluster() joins an emptied node as a new member instead of bootstrappi
     assert.equal(empty.node, null);
     for (const { heard, node } of nodes) heard.nodes = node.initialVoters;
     await world.until(() => empty.node !== null, "a place in the cluster");
-    const { directory, initialVoters: founders } = empty.node!;
+    const { directory, initialVoters } = empty.node!;
     assert.deepEqual([directory.clusterId, directory.nodeId], [nodes[1]!.node.directory.clusterId, 4]);
-    assert.deepEqual(founders.map(({ id, address }) => `${id}@${address.host}`), ["1@n1", "2@n2", "3@n3", `4@${name}`]);
+    assert.deepEqual(initialVoters.map(({ id, address }) => `${id}@${address.host}`), [
+      "1@n1",
+      "2@n2",
+      "3@n3",
+      `4@${name}`,
+    ]);
     assert.match(empty.lines.join("\n"), /check that its disk is mounted/);
     // The new identity is durable and is recovered even if all peers are down.
     const disk = world.crash(empty);

@@ -22,7 +22,7 @@ export interface DeadLettersOptions {
   readonly topics: TopicRegistry;
   readonly compression: Compression;
   readonly partitionClient: () => PartitionClient;
-  readonly access: Pick<Quotas, "quotaFor">;
+  readonly quotas: Pick<Quotas, "quotaFor">;
 }
 
 const PREFIX = "dead-letter-";
@@ -63,7 +63,7 @@ export class DeadLetters {
     if ((exists ? caller.writable : caller.creatable).includes(name)) {
       const owner = caller.quotaOwner;
       if (owner === null) return null;
-      return quotaError(this.#options.access.quotaFor(owner.user, owner.clientId), "producer_byte_rate");
+      return quotaError(this.#options.quotas.quotaFor(owner.user, owner.clientId), "producer_byte_rate");
     }
     const detail = `Cannot move dead letters of group ${JSON.stringify(groupId.slice(0, 100))}: the worker needs ` +
       `${exists ? "Write" : "Write and Create"} on topic ${name}. The records stay in ${topic} until then`;
@@ -131,7 +131,7 @@ export class DeadLetters {
   async #append(topic: string, records: readonly ProducerRecord[], quotaOwner: QuotaOwner | null): Promise<void> {
     if (quotaOwner !== null) {
       // Quotas are enforced per node, and this node does the work.
-      const quota = this.#options.access.quotaFor(quotaOwner.user, quotaOwner.clientId);
+      const quota = this.#options.quotas.quotaFor(quotaOwner.user, quotaOwner.clientId);
       const rejection = quotaError(quota, "producer_byte_rate");
       if (rejection !== null) throw rejection;
       quota.use("producer_byte_rate", sum(records.map(({ record }) => recordBytes(record, 0, 0))));

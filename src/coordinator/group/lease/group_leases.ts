@@ -1,8 +1,8 @@
 /**
- * The leases of one group, as part of its state machine. Handles grants and acknowledgements and builds their log
+ * The leases of one group, as part of its state machine. Handles grants and acknowledgments and builds their log
  * records.
  *
- * A grant or an acknowledgement is confirmed to the worker only after it is committed. One append is in flight at a
+ * A grant or an acknowledgment is confirmed to the worker only after it is committed. One append is in flight at a
  * time, and changes made meanwhile are batched into the next, so many workers share one fsync. The changes of a failed
  * append are retried with the next one. The committed offset that Kafka's tools see advances in the same batch.
  */
@@ -164,9 +164,9 @@ export class GroupLeases {
       described.push(...leased.describe(now));
       if (described.length >= LIMITS.describedLeasesMax) break;
     }
-    return described.slice(0, LIMITS.describedLeasesMax).sort((remaining, right) => {
-      if (remaining.topic !== right.topic) return remaining.topic < right.topic ? -1 : 1;
-      return remaining.partition - right.partition || remaining.first - right.first;
+    return described.slice(0, LIMITS.describedLeasesMax).sort((left, right) => {
+      if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
+      return left.partition - right.partition || left.first - right.first;
     });
   }
 

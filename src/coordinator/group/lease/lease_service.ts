@@ -100,7 +100,7 @@ export class LeaseService implements LeasesApi {
     this.#deadLetters = new DeadLetters(options);
   }
 
-  take(groupId: string, request: AcquireRequest): PendingLeases {
+  acquire(groupId: string, request: AcquireRequest): PendingLeases {
     const wait = new LongPoll();
     return { result: this.#acquire(groupId, request, wait), cancel: () => wait.end() };
   }

@@ -168,7 +168,7 @@ export class LeasedPartition {
   }
 
   /**
-   * Whether this lease was fully acknowledged recently. A worker that missed the response retries the acknowledgement.
+   * Whether this lease was fully acknowledged recently. A worker that missed the response retries the acknowledgment.
    */
   isFinished(claim: LeaseClaim): boolean {
     return this.#finished.includes(leaseId(claim));

@@ -56,7 +56,7 @@ export interface LeasesApi {
    * `inconsistent_group_protocol` if the group has members or leases in the other mode, and with `overloaded` if too
    * many records are leased.
    */
-  take(groupId: string, request: AcquireRequest): PendingLeases;
+  acquire(groupId: string, request: AcquireRequest): PendingLeases;
   /**
    * Resolves once the changes are durable, with one result each: `lease_fenced` if the worker no longer holds the
    * lease.

@@ -84,10 +84,10 @@ export const alterUserScramCredentialsHandler = defineHandler(alterUserScramCred
 async function alter(change: Deletion | Upsertion, context: RequestContext): Promise<AdminError> {
   const mechanism = mechanismOf(change.mechanism);
   if (mechanism === undefined) return UNKNOWN_MECHANISM;
-  const { security: access } = context.broker;
+  const { security } = context.broker;
   try {
-    if (!("salt" in change)) await access.removePasswords(change.name, mechanism);
-    else await access.setPasswords(change.name, [{ ...change, mechanism }]);
+    if (!("salt" in change)) await security.removePasswords(change.name, mechanism);
+    else await security.setPasswords(change.name, [{ ...change, mechanism }]);
     return NO_ADMIN_ERROR;
   } catch (thrown) {
     const error = adminError(thrown, context);

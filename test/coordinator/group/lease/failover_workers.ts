@@ -58,7 +58,7 @@ export class FailoverWorkers {
     const { leases } = this.#env.coordinator().groups;
     const terms = { mode: this.#mode, leaseMs: this.#leaseMs, attemptsMax: null, recordsMax: 5, bytesMax: 100_000 };
     const acquired = await this.#tolerateFailover(
-      leases.take(LEASE_GROUP, { topics: [LEASE_TOPIC], ...terms, waitMs }).result,
+      leases.acquire(LEASE_GROUP, { topics: [LEASE_TOPIC], ...terms, waitMs }).result,
     );
     for (const { token, records, attempt } of acquired ?? []) {
       this.#model.onGranted(parseLeaseToken(token)!.generation, records.map(({ offset }) => offset), 0);

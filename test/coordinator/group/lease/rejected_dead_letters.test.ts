@@ -11,7 +11,7 @@ const LARGE = "x".repeat(2_000);
 
 function acquire(broker: Broker, mode: LeaseMode) {
   const terms = { mode, leaseMs: 60_000, attemptsMax: null };
-  return broker.groups.leases.take("g", { ...terms, topics: ["orders"], recordsMax: 9, bytesMax: 1e6, waitMs: 0 })
+  return broker.groups.leases.acquire("g", { ...terms, topics: ["orders"], recordsMax: 9, bytesMax: 1e6, waitMs: 0 })
     .result;
 }
 

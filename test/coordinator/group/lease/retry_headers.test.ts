@@ -10,7 +10,7 @@ test("retryDeadLetters removes only the headers that the broker added", async ()
   const { leases } = broker.groups;
   const terms = { mode: "share", leaseMs: 60_000, attemptsMax: 1 } as const;
   const acquire = () =>
-    leases.take("g", { ...terms, topics: ["orders"], recordsMax: 9, bytesMax: 1e6, waitMs: 0 }).result;
+    leases.acquire("g", { ...terms, topics: ["orders"], recordsMax: 9, bytesMax: 1e6, waitMs: 0 }).result;
   const names = ["dead-letter-reason", "a", "dead-letter-offset"];
   const headers = names.map((key) => ({ key, value: Uint8Array.of(1) }));
   const records = [{ record: { key: null, value: Uint8Array.of(1), headers } }];

@@ -181,9 +181,9 @@ test("byte rate quota throttles the client, and Fetch returns no records while i
       topics: [{ topic: "orders", partitions }],
       forgottenTopicsData: [],
     };
-    const { errorCode, responses, throttleTimeMs: pauseMs } = await from(fetchApi, 11, request);
+    const { errorCode, responses, throttleTimeMs } = await from(fetchApi, 11, request);
     equal(errorCode, 0);
-    return [responses.length, pauseMs > 0];
+    return [responses.length, throttleTimeMs > 0];
   };
   deepEqual(await fetch(call), [1, true]);
   deepEqual(await fetch(callOnOtherConnection), [0, true], "the quota applies across connections");

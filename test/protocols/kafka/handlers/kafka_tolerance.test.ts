@@ -100,7 +100,7 @@ test("a negative committed offset counts as no offset for lag, leases and other 
     bytesMax: 100,
     waitMs: 0,
   } as const;
-  const [lease] = await groups.leases.take("g", { ...terms, topics: ["orders"] }).result;
+  const [lease] = await groups.leases.acquire("g", { ...terms, topics: ["orders"] }).result;
   equal(lease!.records[0]!.offset, 0);
 });
 
