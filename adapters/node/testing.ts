@@ -2,6 +2,7 @@
 import { startTestBroker } from "../../src/server/test_broker.ts";
 import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
 import { memoryDisk } from "../memory/disk.ts";
+import { nodeVersionError } from "./node_version.ts";
 import { nodePlatform } from "./platform.ts";
 
 export type { TestBroker, TestBrokerOptions };
@@ -22,6 +23,8 @@ export type { TestBroker, TestBrokerOptions };
  * ```
  */
 export function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
+  const versionError = nodeVersionError();
+  if (versionError !== null) return Promise.reject(new Error(versionError));
   const inMemory = options.memory ?? options.dataPath === undefined;
   return startTestBroker(nodePlatform(inMemory ? { disk: memoryDisk() } : {}), options);
 }

@@ -37,6 +37,8 @@ export function ruleFlags(before: string) {
   };
 }
 
+export const RULE_FLAGS = ["read", "write", "group", "metrics", "rule"] as const;
+
 export interface RuleFlags {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -55,6 +57,23 @@ export function rulesOf({ read, write, group, metrics, rule }: RuleFlags): AclRu
     ...(metrics ? onEverything("describe") : []),
     ...rule.map(ruleOf),
   ];
+}
+
+/** Throws `invalid_parameter` for a rule that would not match what it appears to, such as a deny on `*-prod`. */
+export function validateRules(rules: readonly AclRule[]): void {
+  for (const rule of rules) {
+    const problem = nameProblem(rule);
+    if (problem === null) continue;
+    throw new SentinelError("invalid_parameter", `The rule ${JSON.stringify(ruleText(rule))} is invalid: ${problem}`);
+  }
+}
+
+function nameProblem({ resource, pattern, name }: AclRule): string | null {
+  if (resource === "cluster") return name === CLUSTER ? null : `the cluster cannot be named ${name}. Omit the name`;
+  if (pattern === "literal" && name === ANY_NAME) return null;
+  if (name.includes("*")) return "* is a wildcard only at the end of a name";
+  if (resource === "topic" && /[^\w.-]/.test(name)) return "topic names contain only letters, digits, '.', '_' and '-'";
+  return null;
 }
 
 export function onEverything(operation: Operation | "all"): AclRule[] {

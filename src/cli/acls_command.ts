@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type Acl, type AclRule, ANY_NAME, principalOf } from "../base/acl_rule.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { clientFlags } from "./client_flags.ts";
+import { clientFlags, CONNECTION } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -10,10 +10,11 @@ import {
   EXIT_DONE,
   fail,
   readFlags,
+  type Subcommands,
   usageError,
 } from "./command.ts";
 import { flag, text } from "./flags.ts";
-import { ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
+import { RULE_FLAGS, ruleFlags, rulesOf, ruleText, validateRules } from "./acl_flags.ts";
 
 const aclsFlags = () =>
   z.object({
@@ -24,6 +25,15 @@ const aclsFlags = () =>
       help: "(add, remove) Apply only to connections from this IP address",
     }),
   });
+
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof aclsFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    list: CONNECTION,
+    add: [...CONNECTION, ...RULE_FLAGS, "from"],
+    remove: [...CONNECTION, ...RULE_FLAGS, "from"],
+  },
+};
 
 const HELP = `Manage the ACLs of users.
 
@@ -50,10 +60,11 @@ export const aclsCommand: Command = { name: "acls", summary: "Manage the ACLs of
 type AclsFlags = z.output<ReturnType<typeof aclsFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "acls", aclsFlags(), args, HELP);
+  const read = await readFlags(context, "acls", aclsFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
-  const [action = "list", user, ...more] = positionals;
+  const [action = "list", principal, ...more] = positionals;
+  const user = principal?.replace(/^User:/, "");
   if (!["add", "list", "remove"].includes(action)) {
     return await usageError(context, `Error: unknown command "acls ${action}"`);
   }
@@ -64,6 +75,8 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   let rules: readonly AclRule[];
   try {
     rules = rulesOf(values);
+    // An invalid rule that is already stored must remain removable.
+    if (action === "add") validateRules(rules);
   } catch (thrown) {
     return await usageError(context, `Error: ${describeError(thrown)}`);
   }

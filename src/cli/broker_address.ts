@@ -1,7 +1,7 @@
 /** Parses the value of `--broker`. */
 import { type Address, formatAddress, parseAddress } from "../base/address.ts";
 
-export const DEFAULT_PORT = 9092;
+const DEFAULT_PORT = 9092;
 
 export interface BrokerTarget {
   readonly address: Address;
@@ -40,6 +40,10 @@ export function parseBroker(value: string): BrokerTarget | { readonly error: str
       error: `unsupported scheme ${scheme}://. Use --broker ${authority}, or --broker tls://${authority} for TLS`,
     };
   }
+  const barePort = /^:?(\d{1,5})$/.exec(authority)?.[1];
+  if (barePort !== undefined) {
+    return { error: `the host is missing. Use --broker ${value.replace(authority, `localhost:${barePort}`)}` };
+  }
   const address = parseAddress(authority);
   if (address === null) return { error: addressError(value, authority) };
   if (/^https?$/i.test(scheme)) {
@@ -54,7 +58,6 @@ export function parseBroker(value: string): BrokerTarget | { readonly error: str
 }
 
 function addressError(value: string, authority: string): string {
-  if (/^:\d{1,5}$/.test(authority)) return `the host is missing. Use --broker localhost${authority}`;
   if (!/^[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]+$/i.test(authority)) {
     return `${JSON.stringify(value)} is not HOST:PORT with a port up to 65535, such as localhost:${DEFAULT_PORT}`;
   }

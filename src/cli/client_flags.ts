@@ -50,6 +50,9 @@ export const clientFlags = {
   }),
 };
 
+/** The schema keys of the connection flags. */
+export const CONNECTION = Object.keys(clientFlags) as readonly (keyof typeof clientFlags)[];
+
 /** The parsed connection flags. */
 export type ClientFlags = Readonly<z.output<z.ZodObject<typeof clientFlags>>>;
 

@@ -12,7 +12,7 @@ import type { Cancel } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
-import { clientFlags, withBroker } from "./client_flags.ts";
+import { clientFlags, CONNECTION, withBroker } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -21,6 +21,7 @@ import {
   EXIT_FAILED,
   fail,
   readFlags,
+  type Subcommands,
   usageError,
 } from "./command.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
@@ -41,6 +42,16 @@ const clusterFlags = () =>
   });
 
 type ClusterFlags = z.output<ReturnType<typeof clusterFlags>>;
+
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    status: CONNECTION,
+    remove: CONNECTION,
+    balance: [...CONNECTION, "dryRun"],
+    recover: ["data", "unsafe"],
+  },
+};
 
 const HELP = `Inspect and manage a cluster.
 
@@ -95,11 +106,12 @@ const ACTIONS = new Map<string, Action>([
 export const clusterCommand: Command = { name: "cluster", summary: "Inspect and manage a cluster", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "cluster", clusterFlags(), args, HELP);
+  const read = await readFlags(context, "cluster", clusterFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const [name = "status", ...nodes] = read.positionals;
   const action = ACTIONS.get(name);
   if (action === undefined) return await usageError(context, `Error: unknown command "cluster ${name}"`);
+  // `readFlags` rejects the flag, but SENTINEL_DRY_RUN must not be ignored either.
   if (read.values.dryRun && name !== "balance") {
     return await usageError(context, `Error: cluster ${name} does not support --dry-run`);
   }

@@ -6,7 +6,6 @@ import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { ClientTls } from "../platform/tls.ts";
 import type { z } from "zod";
-import { DEFAULT_PORT } from "./broker_address.ts";
 import {
   brokerTarget,
   type ClientFlags,
@@ -15,8 +14,8 @@ import {
   readCredentials,
   TOPIC_REQUIRED,
 } from "./client_flags.ts";
-import { describeFlags, type GivenArguments, readArguments, resolveFlags } from "./flags.ts";
-import { probeHttpPort } from "./http_probe.ts";
+import { describeFlags, type GivenArguments, nameOf, readArguments, resolveFlags } from "./flags.ts";
+import { type HttpProbe, probeHttpPort } from "./http_probe.ts";
 import { EXIT_DONE, EXIT_FAILED, EXIT_WRONG_USAGE } from "./exit_codes.ts";
 import type { Output } from "./output.ts";
 import type { ShutdownSignals } from "./shutdown_signals.ts";
@@ -43,6 +42,14 @@ export interface ParsedCommand<Values> extends GivenArguments {
   readonly values: Values;
 }
 
+/** Describes the subcommands of a command, so that `readFlags` can reject a flag that would be ignored. */
+export interface Subcommands<Values> {
+  /** The flags that each subcommand uses. The key "" applies if no subcommand is given. */
+  readonly flags: Readonly<Record<string, readonly (keyof Values)[]>>;
+  /** See `readArguments`. */
+  readonly isPositional?: (argument: string, before: readonly string[]) => boolean;
+}
+
 /**
  * Parses the arguments of a command. After printing help or a usage error, returns the exit code instead. `help` is the
  * text that `--help` prints above the flags.
@@ -53,10 +60,20 @@ export async function readFlags<Schema extends z.ZodObject>(
   schema: Schema,
   args: readonly string[],
   help: string,
+  subcommands?: Subcommands<z.output<Schema>>,
 ): Promise<ParsedCommand<z.output<Schema>> | number> {
-  const given = readArguments(schema, args);
+  const given = readArguments(schema, args, subcommands?.isPositional);
   if (given.kind === "help") return await printHelp(context, help, schema);
   if (given.kind === "error") return await usageErrorWithHint(context, command, given.message);
+  const [subcommand = ""] = given.positionals;
+  // Environment variables are not checked, because they are set once for many commands.
+  if (subcommands !== undefined && Object.hasOwn(subcommands.flags, subcommand)) {
+    const unused = [...given.flags.keys()].find((key) => !subcommands.flags[subcommand]!.some((used) => used === key));
+    if (unused !== undefined) {
+      const message = `${command} ${subcommand || "without a command"} does not support --${nameOf(unused)}`;
+      return await usageErrorWithHint(context, command, message);
+    }
+  }
   const settled = resolveFlags(schema, given, { environment: context.terminal.environment });
   if (settled.kind === "error") return await usageErrorWithHint(context, command, settled.message);
   return { values: settled.values, flags: given.flags, positionals: given.positionals };
@@ -146,14 +163,15 @@ export async function connectTo(
   const target = brokerTarget(flags);
   const tls = await readClientTls(platform, { ...flags, tls: flags.tls || target.tls });
   const credentials = await readCredentials(platform, flags);
-  const address = target.isHttp ? await discoverAddress(platform, target.address, tls.tls) : target.address;
+  const token = credentials !== undefined && "token" in credentials ? credentials.token : undefined;
+  const address = target.isHttp ? await discoverAddress(platform, target.address, tls.tls, token) : target.address;
   const clientOptions = { clientName: "sentinel-cli", ...tls, ...(credentials && { credentials }), ...options };
   try {
     return await connectNative(platform.network, platform.clock, address, clientOptions);
   } catch (thrown) {
     if (!isPlatformError(thrown, "connection_reset")) throw thrown;
-    const http = await probeHttpPort(platform, address, tls.tls).catch(() => null);
-    if (http !== null) throw httpPortError(address, http.kafkaPort, tls.tls);
+    const http = await probeHttpPort(platform, address, tls.tls, token).catch(() => null);
+    if (http !== null) throw httpPortError(address, http, tls.tls);
     if (tls.tls !== undefined) throw thrown;
     const detail = `${formatAddress(address)} closed the connection on the first request. If the broker uses TLS, ` +
       "add --tls or --tls-ca. Otherwise check that this is the Kafka port (--port) of a Sentinel broker";
@@ -165,18 +183,30 @@ export async function connectTo(
  * Finds the Kafka port of the broker whose HTTP API is at `http`. The host is never taken from the response, so
  * credentials go only to the host that the user named.
  */
-async function discoverAddress(platform: Platform, http: Address, tls: ClientTls | undefined): Promise<Address> {
-  const probe = await probeHttpPort(platform, http, tls);
+async function discoverAddress(
+  platform: Platform,
+  http: Address,
+  tls: ClientTls | undefined,
+  token: string | undefined,
+): Promise<Address> {
+  const probe = await probeHttpPort(platform, http, tls, token);
   // The port does not speak HTTP, so this may be the Kafka port with the wrong scheme: http://localhost:9092.
   if (probe === null) return http;
-  if (probe.kafkaPort === null) throw httpPortError(http, null, tls);
-  return { host: http.host, port: probe.kafkaPort };
+  if (probe.kafkaPort !== null) return { host: http.host, port: probe.kafkaPort };
+  if (probe.status !== 401) throw httpPortError(http, probe, tls);
+  const detail = token !== undefined
+    ? "rejected the token in --token-file"
+    : "requires a token to look up the Kafka port, because the HTTP API does not accept a secret or password. " +
+      `Add --token-file, or use ${kafkaPortAdvice(http, null, tls)}`;
+  throw new SentinelError("unauthenticated", `${formatAddress(http)} ${detail}`);
 }
 
-function httpPortError(http: Address, kafkaPort: number | null, tls: ClientTls | undefined): SentinelError {
-  const address = formatAddress({ host: http.host, port: kafkaPort ?? DEFAULT_PORT });
-  const value = `--broker ${tls === undefined ? "" : "tls://"}${address}`;
-  const remedy = kafkaPort === null ? `Use the broker's --port, which by default is ${value}` : `Use ${value}`;
+function kafkaPortAdvice({ host }: Address, port: number | null, tls: ClientTls | undefined): string {
+  const value = `--broker ${tls === undefined ? "" : "tls://"}${formatAddress({ host, port: port ?? 0 })}`;
+  return port === null ? `${value.replace(/0$/, "PORT")}, where PORT is the broker's --port` : value;
+}
+
+function httpPortError(http: Address, { kafkaPort }: HttpProbe, tls: ClientTls | undefined): SentinelError {
   const problem = `${formatAddress(http)} is an HTTP port, but this command connects to the Kafka port`;
-  return new SentinelError("invalid_request", `${problem}. ${remedy}`);
+  return new SentinelError("invalid_request", `${problem}. Use ${kafkaPortAdvice(http, kafkaPort, tls)}`);
 }

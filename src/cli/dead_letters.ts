@@ -4,7 +4,7 @@ import { decodeUtf8Leniently } from "../bytes/utf8.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { PartitionReader } from "../client/native/partition_reader.ts";
 import type { StoredRecord } from "../records/record.ts";
-import { type Output, writeTable } from "./output.ts";
+import { counted, type Output, writeTable } from "./output.ts";
 
 // Implements `sentinel groups dead-letters` and `sentinel groups retry`.
 
@@ -43,7 +43,7 @@ export async function retryDeadLetters(
 ): Promise<void> {
   for (const topic of await topicsOf(client, group, named)) {
     const count = await client.groups.retryDeadLetters(group, topic);
-    output.line(`✓ Requeued ${count} record${count === 1 ? "" : "s"} to ${topic}`);
+    output.line(`✓ Requeued ${counted(count, "record")} to ${topic}`);
   }
 }
 

@@ -26,8 +26,13 @@ export type ArgumentsResult =
 
 /**
  * Splits arguments into the flags of `schema` and positionals. A value can start with a dash, and `--` ends the flags.
+ * `isPositional` can accept an argument that would otherwise be an unknown flag, given the positionals before it.
  */
-export function readArguments(schema: z.ZodObject, args: readonly string[]): ArgumentsResult {
+export function readArguments(
+  schema: z.ZodObject,
+  args: readonly string[],
+  isPositional?: (argument: string, before: readonly string[]) => boolean,
+): ArgumentsResult {
   const flags = new Map<string, string | string[]>();
   const positionals: string[] = [];
   for (let at = 0; at < args.length; at++) {
@@ -44,6 +49,10 @@ export function readArguments(schema: z.ZodObject, args: readonly string[]): Arg
     if (name === "h" || name === "help") return { kind: "help" };
     const key = keyOf(name!);
     const details = detailsOf(schema, key);
+    if (details === null && isPositional?.(argument, positionals) === true) {
+      positionals.push(argument);
+      continue;
+    }
     if (details === null) return { kind: "error", message: `unknown flag --${name}` };
     if (details.isNotImplemented === true) return { kind: "error", message: `--${name} is not implemented` };
     let value = inlineValue!;
@@ -60,6 +69,11 @@ export function readArguments(schema: z.ZodObject, args: readonly string[]): Arg
     else flags.set(key, value);
   }
   return { kind: "given", flags, positionals };
+}
+
+/** Returns true if `argument` is a flag of `schema` whose value is the next argument. */
+export function expectsValue(schema: z.ZodObject, argument: string): boolean {
+  return argument.startsWith("-") && detailsOf(schema, keyOf(argument.replace(/^--?/, "")))?.valueName !== undefined;
 }
 
 /** The sources of values that are not given as flags, in order of precedence. */
@@ -102,7 +116,16 @@ export function resolveFlags<Schema extends z.ZodObject>(
   const parsed = schema.safeParse(raw, { jitless: true });
   if (parsed.success) return { kind: "values", values: parsed.data };
   const issue = parsed.error.issues[0]!;
-  return { kind: "error", message: `--${nameOf(String(issue.path[0]))}: ${issue.message}` };
+  return { kind: "error", message: `${sourceOf(schema, String(issue.path[0]), given, sources)}: ${issue.message}` };
+}
+
+/** Names the flag, environment variable or configuration file key that supplied the value of `key`. */
+export function sourceOf(schema: z.ZodObject, key: string, given: GivenArguments, sources: FlagSources): string {
+  const name = nameOf(key);
+  if (given.flags.has(key)) return `--${name}`;
+  const variable = detailsOf(schema, key)?.environment ?? variableOf(key);
+  if (sources.environment.has(variable)) return variable;
+  return sources.config?.[name] === undefined ? `--${name}` : `${name} in the configuration file`;
 }
 
 /** Formats the `--help` lines of the flags that `include` selects. Returns an empty string if there are none. */

@@ -3,8 +3,17 @@ import type { Offset, PartitionId } from "../base/ids.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeGroupReply } from "../protocols/native/wire/group_messages.ts";
 import { z } from "zod";
-import { clientFlags, partitionNumber } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { clientFlags, CONNECTION, partitionNumber } from "./client_flags.ts";
+import {
+  type Command,
+  type CommandContext,
+  connectTo,
+  EXIT_DONE,
+  fail,
+  readFlags,
+  type Subcommands,
+  usageError,
+} from "./command.ts";
 import { listDeadLetters, retryDeadLetters } from "./dead_letters.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 import { isoTime, writeTable } from "./output.ts";
@@ -30,6 +39,18 @@ const groupsFlags = () =>
     dryRun: flag(trueOrFalse().default(false), { help: "(reset) Print the new offsets without committing them" }),
   });
 
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof groupsFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    list: CONNECTION,
+    describe: CONNECTION,
+    reset: [...CONNECTION, "topic", "partition", "to", "dryRun"],
+    delete: CONNECTION,
+    "dead-letters": [...CONNECTION, "topic"],
+    retry: [...CONNECTION, "topic"],
+  },
+};
+
 const HELP = `Manage consumer groups.
 
 Usage:
@@ -52,6 +73,15 @@ type GroupsFlags = z.output<ReturnType<typeof groupsFlags>>;
 const ACTIONS = ["list", "describe", "reset", "delete", "dead-letters", "retry"] as const;
 type Action = typeof ACTIONS[number];
 
+const FAILURES: Readonly<Record<Action, string>> = {
+  list: "Failed to list groups",
+  describe: "Failed to describe group",
+  reset: "Failed to reset group",
+  delete: "Failed to delete group",
+  "dead-letters": "Failed to list dead letters",
+  retry: "Failed to retry dead letters",
+};
+
 export const groupsCommand: Command = { name: "groups", summary: "Manage consumer groups", run };
 
 interface Request {
@@ -63,7 +93,7 @@ interface Request {
 }
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "groups", groupsFlags(), args, HELP);
+  const read = await readFlags(context, "groups", groupsFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word = "list", group, ...more] = positionals;
@@ -87,14 +117,14 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   try {
     client = await connectTo(context, values);
   } catch (thrown) {
-    return await fail(context, `Failed to ${action} group${action === "list" ? "s" : ""}`, thrown);
+    return await fail(context, FAILURES[action], thrown);
   }
   try {
     await act(context, client, { action, group: group ?? "", values, start });
     await context.output.flush();
     return EXIT_DONE;
   } catch (thrown) {
-    return await fail(context, `Failed to ${action} group${action === "list" ? "s" : ""}`, thrown);
+    return await fail(context, FAILURES[action], thrown);
   } finally {
     client.close();
   }

@@ -21,23 +21,30 @@ export async function httpStatusLine(
   return response.split("\r\n", 1)[0]!;
 }
 
+export interface HttpProbe {
+  readonly status: number;
+  /** The port that the broker advertises, or null if the response does not include it. */
+  readonly kafkaPort: number | null;
+}
+
 /**
- * Checks whether `address` is an HTTP port, and returns null if it is not. `kafkaPort` is the port that the broker
- * advertises, or null if the response does not include it. Throws a `PlatformError` if it cannot connect.
+ * Checks whether `address` is an HTTP port, and returns null if it is not. A broker with a secret reports its Kafka
+ * port only with a valid `token`. Throws a `PlatformError` if it cannot connect.
  */
 export async function probeHttpPort(
   { network, clock }: Platform,
   address: Address,
   tls: ClientTls | undefined,
-): Promise<{ readonly kafkaPort: number | null } | null> {
+  token: string | undefined,
+): Promise<HttpProbe | null> {
   const connection = await network.connect(address, tls);
   const cancelTimeout = clock.after(PROBE_TIMEOUT_MS, () => connection.close({ abort: true }));
   try {
-    const response = await get(connection, address, "/", KAFKA_PORT);
+    const response = await get(connection, address, "/", KAFKA_PORT, token);
     // Every TLS listener of a broker, including the Kafka port, responds to plaintext HTTP with status 400.
     if (!/^HTTP\/1\.[01] (?!400)/.test(response)) return null;
     const port = Number(KAFKA_PORT.exec(response)?.[1]);
-    return { kafkaPort: port <= 65_535 ? port : null };
+    return { status: Number(response.split(" ", 2)[1]), kafkaPort: port <= 65_535 ? port : null };
   } catch (thrown) {
     if (isPlatformError(thrown, "connection_reset") || isPlatformError(thrown, "closed")) return null;
     throw thrown;
@@ -47,9 +54,17 @@ export async function probeHttpPort(
 }
 
 /** Sends a request, reads the response until it matches `until` or ends, and closes the connection. */
-async function get(connection: Connection, address: Address, path: string, until: RegExp): Promise<string> {
+async function get(
+  connection: Connection,
+  address: Address,
+  path: string,
+  until: RegExp,
+  token?: string,
+): Promise<string> {
   try {
-    const request = `GET ${path} HTTP/1.1\r\nhost: ${formatAddress(address)}\r\nconnection: close\r\n\r\n`;
+    // Encoding leaves a valid token unchanged, and keeps line breaks in an invalid one out of the request.
+    const bearer = token === undefined ? "" : `authorization: Bearer ${encodeURIComponent(token)}\r\n`;
+    const request = `GET ${path} HTTP/1.1\r\nhost: ${formatAddress(address)}\r\n${bearer}connection: close\r\n\r\n`;
     await connection.write([new TextEncoder().encode(request)]);
     let response = "";
     while (!until.test(response) && response.length < RESPONSE_CHARS_MAX) {

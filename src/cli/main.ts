@@ -1,9 +1,12 @@
 /** The CLI entry point. Each runtime adapter calls it with its platform and terminal. */
+import { z } from "zod";
+import { SETTINGS } from "../base/settings.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import { PROGRAM_VERSION } from "../server/program.ts";
 import { aclsCommand } from "./acls_command.ts";
 import { benchCommand } from "./bench_command.ts";
+import { clientFlags } from "./client_flags.ts";
 import { clusterCommand } from "./cluster_command.ts";
 import {
   type Command,
@@ -12,9 +15,11 @@ import {
   EXIT_DONE,
   EXIT_FAILED,
   EXIT_WRONG_USAGE,
+  usageErrorWithHint,
 } from "./command.ts";
 import { consumeCommand } from "./consume_command.ts";
 import { demoCommand } from "./demo_command.ts";
+import { expectsValue } from "./flags.ts";
 import { getCommand } from "./get_command.ts";
 import { groupsCommand } from "./groups_command.ts";
 import { healthCommand } from "./health_command.ts";
@@ -59,7 +64,7 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     benchCommand,
     demoCommand,
   ];
-  const [first, ...rest] = terminal.args;
+  const [first, ...rest] = expandHelp(terminal.args);
   try {
     if (first === undefined) {
       await output.lineNow(usage(commands));
@@ -73,8 +78,12 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
       await output.lineNow(`sentinel ${PROGRAM_VERSION} (${platform.runtime})`);
       return EXIT_DONE;
     }
-    // Flags without a command run `serve`, as in `sentinel --port 9092 --data ./data`.
-    if (first.startsWith("-")) return await serve.run(context, terminal.args);
+    if (first.startsWith("-")) {
+      const misplaced = commandAfterFlags(commands, terminal.args);
+      // Flags without a command run `serve`, as in `sentinel --port 9092 --data ./data`.
+      if (misplaced === undefined) return await serve.run(context, terminal.args);
+      return await usageErrorWithHint(context, misplaced, "flags must come after the command");
+    }
     const command = commands.find((candidate: Command) => candidate.name === first);
     if (command !== undefined) return await command.run(context, rest);
     await output.error(`Error: unknown command "${first}"\nRun "sentinel --help" for usage.`);
@@ -83,6 +92,20 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     await output.error(`Error: ${describeError(thrown)}`);
     return EXIT_FAILED;
   }
+}
+
+/** Rewrites `help COMMAND` to `COMMAND --help`. */
+function expandHelp(args: readonly string[]): readonly string[] {
+  const [first, name] = args;
+  return first === "help" && name !== undefined && !/^(-|version$)/.test(name) ? [name, "--help"] : args;
+}
+
+/** Finds a command name that is not the value of a flag: `topics` in `--broker log topics list`. */
+function commandAfterFlags(commands: readonly Command[], args: readonly string[]): string | undefined {
+  const schemas = [SETTINGS, z.object(clientFlags)];
+  return args.find((argument, at) =>
+    commands.some(({ name }) => name === argument) && !schemas.some((schema) => expectsValue(schema, args[at - 1]!))
+  );
 }
 
 /** Formats the top-level help. */

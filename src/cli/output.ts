@@ -138,3 +138,8 @@ function describeRest(share: number, elapsedMs: number): string {
   const left = `${hours === 0 ? minutes : `${hours}:${two(minutes)}`}:${two(seconds % 60)}`;
   return `${Math.floor(share * 100)}%, ${left} left`;
 }
+
+/** Formats a count with its noun: `1 partition`, `2 partitions`. */
+export function counted(count: number, singular: string, plural = `${singular}s`): string {
+  return `${count} ${count === 1 ? singular : plural}`;
+}

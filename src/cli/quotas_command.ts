@@ -1,8 +1,18 @@
 import { z } from "zod";
 import { type Quota, QUOTA_KEYS, type QuotaChange, type QuotaEntity } from "../base/quota.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { clientFlags } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { clientFlags, CONNECTION } from "./client_flags.ts";
+import {
+  type Command,
+  type CommandContext,
+  connectTo,
+  EXIT_DONE,
+  EXIT_FAILED,
+  fail,
+  readFlags,
+  type Subcommands,
+  usageError,
+} from "./command.ts";
 import { flag, integer, text } from "./flags.ts";
 
 const BYTES_MAX = Number.MAX_SAFE_INTEGER;
@@ -28,6 +38,15 @@ const quotasFlags = () =>
     }),
   });
 
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof quotasFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    list: CONNECTION,
+    set: [...CONNECTION, "clientId", "producerByteRate", "consumerByteRate", "requestPercentage"],
+    remove: [...CONNECTION, "clientId"],
+  },
+};
+
 const HELP = `Manage client quotas.
 
 A quota applies to all matching connections together, on each node separately. The most specific
@@ -52,7 +71,7 @@ export const quotasCommand: Command = { name: "quotas", summary: "Manage client 
 type QuotasFlags = z.output<ReturnType<typeof quotasFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "quotas", quotasFlags(), args, HELP);
+  const read = await readFlags(context, "quotas", quotasFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", user, ...more] = positionals;
@@ -78,6 +97,11 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
       await client.security.alterQuotas([{ ...entity, limits }]);
       output.line(`✓ ${quotaText({ ...entity, limits })}`);
     } else if (action === "remove") {
+      const quotas = await client.security.quotas();
+      if (!quotas.some((quota) => quota.user === entity.user && quota.clientId === entity.clientId)) {
+        await output.error(`Failed to remove quota: there is no quota for ${entityText(entity)}`);
+        return EXIT_FAILED;
+      }
       await client.security.alterQuotas([{ ...entity, limits: NO_LIMITS }]);
       output.line(`✓ Removed the quota for ${entityText(entity)}`);
     } else {

@@ -45,6 +45,9 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
   const { platform, output } = context;
   if (word === undefined && !publicKey) {
+    if (read.flags.has("secretFile")) {
+      return await usageError(context, "Error: --secret-file requires the password command or --public-key");
+    }
     await output.lineNow(generateSecret(platform.random));
     return EXIT_DONE;
   }

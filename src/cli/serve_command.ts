@@ -20,7 +20,7 @@ import {
   usageErrorWithHint,
 } from "./command.ts";
 import { readSmallFile } from "./file_chunks.ts";
-import { readArguments, resolveFlags } from "./flags.ts";
+import { readArguments, resolveFlags, sourceOf } from "./flags.ts";
 import { createLogger, type Log } from "./logger.ts";
 import type { Output } from "./output.ts";
 
@@ -127,6 +127,8 @@ async function run(
       ? "Server error: failed to listen"
       : settings.cluster !== undefined
       ? "Failed to start the node"
+      : thrown instanceof SentinelError && thrown.code === "invalid_config"
+      ? "Failed to create server"
       : "Failed to create server: failed to open storage";
     await output.error(`${what}: ${describeError(thrown)}`);
     return EXIT_FAILED;
@@ -176,13 +178,14 @@ async function readSettings(
   if (settled.kind === "error") return await wrong(settled.message);
   const { values } = settled;
   const { advertise, cluster, host, port } = values;
+  const source = (key: string): string => `${sourceOf(SETTINGS, key, given, { environment, config })}: `;
   const checks: readonly (readonly [string, () => void])[] = [
-    ["--cluster: ", () => validateCluster(values)],
-    ["--host: ", () => validateListener(values)],
-    ["--listeners: ", () => plannedListeners(values)],
+    [source("cluster"), () => validateCluster(values)],
+    [source("host"), () => validateListener(values)],
+    [source("listeners"), () => plannedListeners(values)],
     ["", () => validateTlsConfig(values)],
     [
-      `--${advertise === undefined ? "host" : "advertise"}: `,
+      source(advertise === undefined ? "host" : "advertise"),
       () => validateAdvertised(host, port, advertise ?? cluster?.[0]),
     ],
   ];

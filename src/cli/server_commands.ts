@@ -14,6 +14,7 @@ import type { Finding } from "../storage/scrub.ts";
 import { verifyDataDirectory } from "../storage/segments/verify_data_directory.ts";
 import type { LogTools } from "./log_command.ts";
 import type { CliParts } from "./main.ts";
+import { counted } from "./output.ts";
 import type { RunningServer, StartHooks } from "./serve_command.ts";
 
 /** The production implementation of `CliParts`. `createMemoryDisk` creates the disk that `--memory` uses. */
@@ -100,11 +101,17 @@ const logTools: LogTools = {
     const { partitions, segments, batches, records } = summary;
     const bytes = summary.bytes + (lsm?.bytes ?? 0);
     const corruptions = summary.corruptions + (lsm?.corruptions ?? 0);
-    const lsmSummary = lsm === null ? "" : `${lsm.tables} LSM tables, ${lsm.logs} WAL files, `;
+    const counts = [
+      counted(partitions, "partition"),
+      counted(segments, "segment"),
+      counted(batches, "batch", "batches"),
+      counted(records, "record"),
+      ...(lsm === null ? [] : [counted(lsm.tables, "LSM table"), counted(lsm.logs, "WAL file")]),
+      counted(bytes, "byte"),
+    ];
     return {
       isIntact: corruptions === 0,
-      summary: `${partitions} partitions, ${segments} segments, ${batches} batches, ${records} records, ${lsmSummary}` +
-        `${bytes} bytes: ${corruptions === 0 ? "no corruption found" : `${corruptions} corrupt`}`,
+      summary: `${counts.join(", ")}: ${corruptions === 0 ? "no corruption found" : `${corruptions} corrupt`}`,
     };
   },
 };

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { AclRule } from "../base/acl_rule.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { clientFlags } from "./client_flags.ts";
+import { clientFlags, CONNECTION } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -10,10 +10,11 @@ import {
   EXIT_DONE,
   fail,
   readFlags,
+  type Subcommands,
   usageError,
 } from "./command.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
-import { onEverything, ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
+import { onEverything, RULE_FLAGS, ruleFlags, rulesOf, ruleText, validateRules } from "./acl_flags.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_MAX = 36_500;
@@ -34,6 +35,17 @@ const tokensFlags = () =>
     }),
   });
 
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof tokensFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    list: CONNECTION,
+    create: [...CONNECTION, ...RULE_FLAGS, "name", "admin", "days"],
+    revoke: CONNECTION,
+  },
+  // A token ID is eight base64url characters, so it can start with a dash.
+  isPositional: (argument, before) => before.join() === "revoke" && /^[\w-]{8}$/.test(argument),
+};
+
 const HELP = `Manage bearer tokens for the HTTP API, gRPC and the CLI.
 
 Usage:
@@ -52,7 +64,7 @@ type TokensFlags = z.output<ReturnType<typeof tokensFlags>>;
 export const tokensCommand: Command = { name: "tokens", summary: "Manage bearer tokens", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "tokens", tokensFlags(), args, HELP);
+  const read = await readFlags(context, "tokens", tokensFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", id, ...more] = positionals;
@@ -64,9 +76,14 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
   const extra = action === "revoke" ? more[0] : id;
   if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
+  const ruleFlag = RULE_FLAGS.find((key) => read.flags.has(key));
+  if (values.admin && ruleFlag !== undefined) {
+    return await usageError(context, `Error: --admin allows all operations and cannot be used with --${ruleFlag}`);
+  }
   let rules: readonly AclRule[];
   try {
     rules = values.admin ? onEverything("all") : rulesOf(values);
+    if (action === "create") validateRules(rules);
   } catch (thrown) {
     return await usageError(context, `Error: ${describeError(thrown)}`);
   }

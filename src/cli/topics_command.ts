@@ -3,9 +3,19 @@ import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeTopicReply } from "../protocols/native/wire/replies.ts";
 import { z } from "zod";
-import { clientFlags, splitPair } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { clientFlags, CONNECTION, splitPair } from "./client_flags.ts";
+import {
+  type Command,
+  type CommandContext,
+  connectTo,
+  EXIT_DONE,
+  fail,
+  readFlags,
+  type Subcommands,
+  usageError,
+} from "./command.ts";
 import { flag, integer, text, textList, trueOrFalse } from "./flags.ts";
+import { counted } from "./output.ts";
 import { isLoopbackHost } from "../server/listener_validation.ts";
 
 const topicsFlags = () =>
@@ -35,6 +45,17 @@ const topicsFlags = () =>
     }),
   });
 
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof topicsFlags>>> = {
+  flags: {
+    "": [...CONNECTION, "list", "describe"],
+    list: CONNECTION,
+    describe: CONNECTION,
+    create: [...CONNECTION, "partitions", "replicas", "config"],
+    alter: [...CONNECTION, "partitions", "config"],
+    delete: CONNECTION,
+  },
+};
+
 const HELP = `Manage topics. Without a command, lists the brokers.
 
 Usage:
@@ -59,7 +80,7 @@ const ACTIONS: ReadonlySet<string> = new Set<Action>(["list", "describe", "creat
 export const topicsCommand: Command = { name: "topics", summary: "Manage topics", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "topics", topicsFlags(), args, HELP);
+  const read = await readFlags(context, "topics", topicsFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word, topic, ...more] = positionals;
@@ -76,6 +97,9 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   const config = readConfig(values.config);
   if (config === null) return await usageError(context, "Error: --config must have the form KEY=VALUE");
+  if (action === "alter" && values.partitions === undefined && values.config.length === 0) {
+    return await usageError(context, "Error: topics alter requires --partitions or --config");
+  }
   let client: NativeClient;
   try {
     client = await connectTo(context, values);
@@ -119,7 +143,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
     case "list": {
       const { topics } = await client.metadata();
       output.line("Topics:");
-      for (const topic of topics) output.line(`  ${topic.name} (${topic.partitions.length} partitions)`);
+      for (const topic of topics) output.line(`  ${topic.name} (${counted(topic.partitions.length, "partition")})`);
       return;
     }
     case "describe":
@@ -130,7 +154,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
         ...(replicas === undefined ? {} : { replicas }),
         config: requireValues(config),
       });
-      output.line(`✓ Created topic ${created.name} (${created.partitions} partitions)`);
+      output.line(`✓ Created topic ${created.name} (${counted(created.partitions, "partition")})`);
       return;
     }
     case "alter":
@@ -146,7 +170,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
 /** Prints the replicas and offsets of each partition, then the topic's configs. */
 function describe({ output }: CommandContext, topic: DescribeTopicReply): void {
   output.line("Topics:");
-  output.line(`  ${topic.name} (${topic.partitions.length} partitions)`);
+  output.line(`  ${topic.name} (${counted(topic.partitions.length, "partition")})`);
   for (const { partition, leader, replicas, isr } of topic.partitions) {
     output.line(`    partition=${partition} leader=${leader} replicas=[${replicas.join(" ")}] isr=[${isr.join(" ")}]`);
   }

@@ -2,8 +2,17 @@ import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { clientFlags, readLine } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { clientFlags, CONNECTION, readLine } from "./client_flags.ts";
+import {
+  type Command,
+  type CommandContext,
+  connectTo,
+  EXIT_DONE,
+  fail,
+  readFlags,
+  type Subcommands,
+  usageError,
+} from "./command.ts";
 import { flag, text } from "./flags.ts";
 
 const usersFlags = () =>
@@ -14,6 +23,15 @@ const usersFlags = () =>
       help: "(add) File that contains the new password (default: standard input)",
     }),
   });
+
+const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof usersFlags>>> = {
+  flags: {
+    "": CONNECTION,
+    list: CONNECTION,
+    add: [...CONNECTION, "newPasswordFile"],
+    remove: CONNECTION,
+  },
+};
 
 const HELP = `Manage the users that Kafka clients authenticate as, with SASL/SCRAM or SASL/PLAIN.
 
@@ -31,7 +49,7 @@ Examples:
 export const usersCommand: Command = { name: "users", summary: "Manage SASL users", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "users", usersFlags(), args, HELP);
+  const read = await readFlags(context, "users", usersFlags(), args, HELP, SUBCOMMANDS);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", name, ...more] = positionals;

@@ -1,4 +1,4 @@
-import { SentinelError } from "../base/errors.ts";
+import { PlatformError, SentinelError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { SecretFileError } from "../sasl/secret_file.ts";
 
@@ -11,7 +11,10 @@ export async function readSecretFile<Value extends object>(
   path: string,
   read: (text: string) => Value | SecretFileError,
 ): Promise<Value> {
-  const file = await disk.open(path, "read");
+  const file = await disk.open(path, "read").catch((cause: unknown) => {
+    if (!(cause instanceof PlatformError)) throw cause;
+    throw new SentinelError("invalid_config", `The secret file ${path} cannot be opened: ${cause.code}`, { cause });
+  });
   try {
     const bytes = new Uint8Array(FILE_BYTES_MAX);
     const length = await file.readAt(0, bytes);

@@ -54,7 +54,7 @@ test("serve, produce, consume and topics run the quick start", async () => {
     /^Consuming from events \(partition 0, offset 0\)\.\.\.\n-{60}\noffset=0 \| key=\(null\) \| value=Hello, World!\n/,
   );
   match(out, /\noffset=99 \| key=\(null\) \| value=m-98\n-{60}\nConsumed 100 message\(s\)\n$/);
-  equal((await run(["topics", "-list"])).out, "Topics:\n  events (1 partitions)\n");
+  equal((await run(["topics", "-list"])).out, "Topics:\n  events (1 partition)\n");
   match(
     (await run(["topics"])).out,
     IS_CLUSTER ? /^Brokers:\n( {2}[123]: localhost:\d+\n){3}$/ : /^Brokers:\n {2}1: localhost:\d+\n$/,

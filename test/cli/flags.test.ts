@@ -113,8 +113,8 @@ test("resolveFlags() prefers flag over environment over configuration file over 
 test("resolveFlags() rejects unknown settings and wrong types in the configuration file", () => {
   match(errorOf([], {}, { port: 1 }), /unknown setting in the configuration file: port/);
   match(errorOf([], {}, { httpPort: 1 }), /unknown setting in the configuration file: httpPort/);
-  equal(errorOf([], {}, { topic: 7 }), "--topic: 7 is not a string");
-  equal(errorOf([], {}, { "http-port": [] }), "--http-port: [] is not an integer");
+  equal(errorOf([], {}, { topic: 7 }), "topic in the configuration file: 7 is not a string");
+  equal(errorOf([], {}, { "http-port": [] }), "http-port in the configuration file: [] is not an integer");
   equal(values([], {}, { "from-beginning": true })["fromBeginning"], true);
 });
 

@@ -118,8 +118,8 @@ test("serve rejects invalid configuration files", async () => {
     ["{", /^Error: --config: invalid_config: .* is not valid JSON\n/],
     ["[]", /is not a JSON object/],
     ['{"prot":1}', /^Error: unknown setting in the configuration file: prot\n/],
-    ['{"port":"x"}', /^Error: --port: x is not an integer\n/],
-    ['{"cluster":["x"]}', /^Error: --cluster: \["x"\] is not a string\n/],
+    ['{"port":"x"}', /^Error: port in the configuration file: x is not an integer\n/],
+    ['{"cluster":["x"]}', /^Error: cluster in the configuration file: \["x"\] is not a string\n/],
   ];
   for (const [content, expected] of cases) {
     await writeFile(path, content);

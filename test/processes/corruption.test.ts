@@ -72,7 +72,7 @@ deepTest("log verify reports a corrupt LSM table by name", async () => {
   }
   const intact = await sentinel(["log", "verify", dataPath]);
   assert.equal(intact.code, 0, intact.out);
-  assert.match(intact.out, /1 LSM tables, 0 WAL files, .*no corruption found$/m);
+  assert.match(intact.out, /1 LSM table, 0 WAL files, .*no corruption found$/m);
   const name = (await readdir(join(dataPath, "tree"))).find((each) => each.endsWith(".sst"))!;
   const table = join(dataPath, "tree", name);
   const bytes = await readFile(table);
