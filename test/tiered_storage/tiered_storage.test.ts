@@ -208,11 +208,14 @@ deepTest("tiered storage: compacted and LSM topics are rejected with an error th
     })
   ) {
     const created = fixture.broker.createTopic(name, { config: { ...config, "remote.storage.enable": "true" } });
-    await assert.rejects(fixture.done(created), new RegExp(`${name} cannot have`));
+    await assert.rejects(fixture.done(created), new RegExp(`${name} cannot use tiered storage`));
     await fixture.done(fixture.broker.createTopic(name, { config }));
     await fixture.waitForLog(new RegExp(`${name} is excluded from tiered storage`));
   }
-  await assert.rejects(fixture.alter({ "cleanup.policy": "compact" }), /orders cannot have cleanup.policy=compact/);
+  await assert.rejects(
+    fixture.alter({ "cleanup.policy": "compact" }),
+    /orders cannot use tiered storage with cleanup.policy=compact/,
+  );
 });
 
 deepTest(
