@@ -42,7 +42,7 @@ deepTest("serve rejects an invalid configuration file or an unknown setting", as
     ["[]", /is not a JSON object/],
     ['{"colour":1}', /unknown setting in the configuration file: colour/],
     ['{"tls-cert":"x"}', /--tls-key is missing/],
-    ['{"port":"high"}', /-port: high is not an integer/],
+    ['{"port":"high"}', /port in the configuration file: high is not an integer/],
   ];
   for (const [content, reason] of cases) {
     await writeFile(config, content);
