@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { type Address, formatAddress, parseAddress, PEER_PORT_OFFSET } from "./address.ts";
 import { BUCKET_LIMITS } from "./tiered_storage_limits.ts";
+import { FEATURE_LEVEL_MAX } from "./feature_level.ts";
 import { LIMITS } from "./limits.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
 import { validateCorsOrigin, validateHttpName, validatePushUrl } from "./web_origin.ts";
@@ -227,6 +228,10 @@ export const SETTINGS = z.object({
     valueName: "NODES",
     help:
       "Nodes of the cluster, identical on every node: h1:9092,h2:9092,h3:9092. Nodes connect to each other on these ports + 2",
+  }),
+  featureLevelMax: flag(integer(0, FEATURE_LEVEL_MAX).default(FEATURE_LEVEL_MAX), {
+    valueName: "LEVEL",
+    help: "Keep the cluster at or below this feature level during an upgrade, so that it can still be rolled back",
   }),
   tlsCert: flag(text().min(1, NOT_EMPTY).optional(), {
     valueName: "FILE",

@@ -1,3 +1,4 @@
+import type { Feature } from "../base/feature_level.ts";
 import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -183,9 +184,27 @@ export class BrokerNode {
    * only while its replica of the metadata log is offline.
    */
   get isReady(): boolean {
-    this.#hasCaughtUp ||= this.metadata.controller !== null && this.topics.isSettled &&
-      this.security.notReadyError === null && (this.member?.hasCaughtUp ?? true);
-    return this.#isServing && this.#hasCaughtUp && (this.member === null || this.metadata.failure === null);
+    return this.notReadyReasons.length === 0;
+  }
+
+  /** What the node is waiting for, as sentences for an operator. Empty if the node is ready. */
+  get notReadyReasons(): string[] {
+    const reasons = this.#hasCaughtUp ? [] : this.#catchUpReasons();
+    this.#hasCaughtUp = reasons.length === 0;
+    if (!this.#isServing) reasons.push("The broker is starting or shutting down");
+    if (this.member !== null && this.metadata.failure !== null) {
+      reasons.push(`The metadata log is offline: ${this.metadata.failure.message}`);
+    }
+    return reasons;
+  }
+
+  #catchUpReasons(): string[] {
+    const reasons: string[] = [];
+    if (this.metadata.controller === null) reasons.push("The cluster has no controller");
+    if (!this.topics.isSettled) reasons.push("Replicas are being opened or created");
+    if (this.security.notReadyError !== null) reasons.push("Users and ACLs are being loaded from the controller");
+    if (this.member?.hasCaughtUp === false) reasons.push("Replicas are catching up with their leaders");
+    return reasons;
   }
 
   get isClosing(): boolean {
@@ -213,6 +232,16 @@ export class BrokerNode {
 
   assertRunning(): void {
     if (this.isClosing) throw new SentinelError("shutting_down", "The broker is shutting down");
+  }
+
+  /** Rejects with `invalid_request` unless every node supports the feature. `action` completes "Cannot …". */
+  async requireFeature(feature: Feature, action: string): Promise<void> {
+    if (this.member?.isEnabled(feature) !== false) return;
+    // The last node may have been upgraded moments ago. An older controller does not know this RPC.
+    await this.router.run(CLUSTER_RPCS.raiseFeatureLevel, []).catch((thrown: unknown) => {
+      if (!(thrown instanceof SentinelError && thrown.code === "unsupported_version")) throw thrown;
+    });
+    this.nodeRegistry!.requireFeature(feature, action);
   }
 
   /** Returns this node's replica of a partition, and throws unless it is the leader. */

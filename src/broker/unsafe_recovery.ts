@@ -46,6 +46,7 @@ const NO_PEERS: Peers = {
     cancel: () => {},
   }),
   isUp: () => false,
+  featureLevelOf: () => null,
 };
 
 /**

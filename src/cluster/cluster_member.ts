@@ -1,4 +1,5 @@
 /** This node's cluster state: the Raft groups and votes of its replicas, and its view of the other nodes. */
+import { type Feature, FEATURES } from "../base/feature_level.ts";
 import { PlatformError } from "../base/errors.ts";
 import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -44,6 +45,7 @@ export class ClusterMember {
   /** Nodes that are being removed from the cluster, or have been. */
   #removed: readonly NodeId[] = [];
   #metadata: CommitPolicy | null = null;
+  #featureLevel = 0;
 
   constructor(cluster: ClusterNode, votes: VoteStore, options: ClusterMemberOptions) {
     const { clock } = options;
@@ -79,6 +81,21 @@ export class ClusterMember {
     this.view.setOthers(others);
     this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, removed);
+  }
+
+  /** The cluster's feature level, according to the metadata that this node has applied. */
+  get featureLevel(): number {
+    return this.#featureLevel;
+  }
+
+  set featureLevel(level: number) {
+    this.#featureLevel = level;
+    this.#cluster.setFeatureLevel?.(level);
+  }
+
+  /** Whether every node supports the feature, now and in the future. */
+  isEnabled(feature: Feature): boolean {
+    return this.#featureLevel >= FEATURES[feature];
   }
 
   /** Starts receiving from peers. `onCall` handles their RPC requests. */

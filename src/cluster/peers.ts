@@ -25,6 +25,8 @@ export interface Peers {
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall;
   /** Whether anything was received from the node in the last few seconds. Always true for this node. */
   isUp(node: NodeId): boolean;
+  /** The highest feature level that the node's running process supports, or null if it is not connected. */
+  featureLevelOf(node: NodeId): number | null;
 }
 
 /** An empty node that requests to join the cluster. */
@@ -32,6 +34,8 @@ export interface JoiningNode {
   readonly directoryId: string;
   /** The node's peer address. */
   readonly address: Address;
+  /** The highest feature level that the node supports. Absent means 0. */
+  readonly featureLevel?: number | undefined;
 }
 
 /** Handlers for traffic from other nodes. */
@@ -87,6 +91,8 @@ export interface ClusterNode {
   begin(events: PeerEvents): void;
   /** Updates the peer addresses and removed nodes from the metadata. The initial voters are known without this call. */
   setNodes(nodes: readonly PeerAddress[], removed?: readonly NodeId[]): void;
+  /** Rejects peers that do not support the cluster's feature level from now on. */
+  setFeatureLevel?(level: number): void;
   /** Closes all connections. */
   close(): Promise<void>;
 }

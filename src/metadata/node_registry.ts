@@ -4,9 +4,11 @@
  */
 import { formatAddress, parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
+import { type Feature, featureLevelMismatch } from "../base/feature_level.ts";
 import type { NodeId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
+import { FeatureLevels } from "./feature_levels.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 import type { JoiningNode } from "../cluster/peers.ts";
 import type { InitialVoter } from "../storage/data_directory.ts";
@@ -15,6 +17,8 @@ import { Mutex } from "../base/async.ts";
 export interface NodeRegistryOptions {
   readonly member: ClusterMember;
   readonly metadata: MetadataLog;
+  /** The highest feature level that this node supports. */
+  readonly featureLevelMax: number;
 }
 
 /** The id assigned to a joining node, and the current nodes of the cluster. */
@@ -31,12 +35,14 @@ export class NodeRegistry {
   /** Nodes that will be removed once they have no replicas and no vote. */
   readonly #leaving = new Set<NodeId>();
   readonly #mutex = new Mutex();
+  readonly #levels: FeatureLevels;
   /** True from the start of a snapshot until its first node record. */
   #isResetPending = false;
   #isChanged = false;
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
+    this.#levels = new FeatureLevels({ ...options, supported: options.featureLevelMax });
     this.#nodes = new Map(options.member.initialVoters.map((initialVoter) => [initialVoter.id, initialVoter]));
   }
 
@@ -49,9 +55,25 @@ export class NodeRegistry {
     return [...this.#leaving];
   }
 
+  /** On the controller, raises the feature level if every node supports a higher one. */
+  raiseFeatureLevel(): Promise<void> {
+    // The mutex keeps an older node from joining between the check and the commit.
+    return this.#mutex.run(async () => {
+      await this.#options.metadata.whenCurrent();
+      await this.#levels.raise(this.ids);
+    });
+  }
+
+  /** Throws `invalid_request` unless the feature is enabled. `action` completes the sentence "Cannot …". */
+  requireFeature(feature: Feature, action: string): void {
+    const reason = this.#levels.whyDisabled(feature, this.ids);
+    if (reason !== null) throw new SentinelError("invalid_request", `Cannot ${action}: ${reason}`);
+  }
+
   /** Applies a metadata record. Returns false if other tables must also see the record. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isResetPending = true;
+    if (this.#levels.apply(record)) return true;
     if (!this.validate(record)) return false;
     // Clear lazily, because a cluster whose membership never changed has no node records.
     if (this.#isResetPending) {
@@ -78,13 +100,14 @@ export class NodeRegistry {
   validate(record: MetadataRecord): boolean {
     if (record.type === "node") nodeOf(record);
     else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
-    else return false;
+    else return this.#levels.validate(record);
     return true;
   }
 
   /** Returns the node records for a snapshot. */
   snapshot(): MetadataRecord[] {
     return [
+      ...this.#levels.snapshot(),
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
       ...[...this.#removed].map((id) => ({ type: "node_gone", id })),
@@ -150,10 +173,12 @@ export class NodeRegistry {
   }
 
   /** Assigns an id to a joining node. Idempotent: a node that retries after a lost response receives the same id. */
-  register({ directoryId, address }: JoiningNode): Promise<NodeRegistration> {
+  register({ directoryId, address, featureLevel = 0 }: JoiningNode): Promise<NodeRegistration> {
     return this.#mutex.run(async () => {
-      const { metadata } = this.#options;
+      const { metadata, member } = this.#options;
       await metadata.whenCurrent();
+      const mismatch = featureLevelMismatch(formatAddress(address), featureLevel, member.featureLevel);
+      if (mismatch !== null) throw new SentinelError("unsupported_version", mismatch);
       const known = [...this.#nodes.values()].find((node) => node.directoryId === directoryId);
       const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#removed);
       if (known === undefined) {

@@ -1,8 +1,6 @@
 /** Verifies Kafka admin operations on a cluster, where the client may reach any node. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { SentinelError } from "../../src/base/errors.ts";
-import { CLUSTER_RPCS } from "../../src/broker/operations/cluster.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
@@ -72,37 +70,4 @@ test("alterBrokerConfig applies a cluster-wide config to every node and a per-no
     nodes.map(({ broker }) => broker.describeTopicConfig("orders")!.find(({ name }) => name === "retention.ms")!.value),
     ["999999999", "-1", "999999999"],
   );
-});
-
-test("changes that an older node would mishandle are rejected during a rolling upgrade", async () => {
-  const world = new OperatorFixture();
-  const { broker } = (await world.bootstrap("n1,n2,n3"))[1];
-  const { handle } = CLUSTER_RPCS.probeUpgraded;
-  const respondAsOlderNode = () => Promise.reject(new SentinelError("unsupported_version", "Unknown RPC"));
-  Object.assign(CLUSTER_RPCS.probeUpgraded, { handle: respondAsOlderNode });
-  try {
-    await rejects(world.done(broker.alterBrokerConfig(LONGER_RETENTION)), /node 2 runs an older version/);
-    const config = { "max.message.bytes": "104857600" };
-    await rejects(world.done(broker.createTopic("orders", { config })), /node 2 runs an older version/);
-  } finally {
-    Object.assign(CLUSTER_RPCS.probeUpgraded, { handle });
-  }
-});
-
-test("the first broker config is rejected while a node of unknown version is down, but later ones are not", async () => {
-  const world = new OperatorFixture();
-  const nodes = await world.bootstrap("n1,n2,n3");
-  const { broker } = nodes[1];
-  const untilDown = (count: number) =>
-    world.until(() => broker.describeCluster().down.length === count, `${count} nodes down`);
-  const disk = await world.stop(nodes[3]);
-  await untilDown(1);
-  await rejects(world.done(broker.alterBrokerConfig(LONGER_RETENTION)), /node 3 is down/);
-
-  const restarted = await world.serve("n3", "n1,n2,n3", disk);
-  await untilDown(0);
-  await world.done(broker.alterBrokerConfig(LONGER_RETENTION));
-  await world.stop(restarted);
-  await untilDown(1);
-  await world.done(broker.alterBrokerConfig({ ...LONGER_RETENTION, config: { "log.retention.ms": "-1" } }));
 });

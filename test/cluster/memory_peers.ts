@@ -3,6 +3,7 @@
  * up.
  */
 import { setImmediate as nextTick } from "node:timers/promises";
+import { FEATURE_LEVEL_MAX } from "../../src/base/feature_level.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { type JoiningNode, type PeerEvents, type Peers, type PendingCall, RpcError } from "../../src/cluster/peers.ts";
 
@@ -17,6 +18,7 @@ export class MemoryPeers {
       hasCapacity: (to) => this.#events.has(to),
       send: (to, frame) => void this.#deliver(node, to, joined(frame)),
       call: (to, request) => this.#call(node, to, request.slice()),
+      featureLevelOf: (other) => this.#events.has(other) ? FEATURE_LEVEL_MAX : null,
       isUp: (other) => other === node || (this.#events.has(other) && !this.#isPartitioned(other, node)),
     };
   }
@@ -33,7 +35,7 @@ export class MemoryPeers {
   /** Sends a join request to a node of the cluster. */
   async join(joiningNode: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
     const [member] = [...this.#events.values()];
-    return await member!.onJoin(joiningNode);
+    return await member!.onJoin({ featureLevel: FEATURE_LEVEL_MAX, ...joiningNode });
   }
 
   /** Simulates the exit of the node's process. */

@@ -32,6 +32,7 @@ const joinWithoutLast: typeof joinCluster = async (platform, settings, hooks) =>
       hasCapacity: (to) => peers.hasCapacity(to),
       send: (to, frame) => peers.send(to, frame),
       call: (to, request, timeoutMs) => peers.call(to, request, timeoutMs),
+      featureLevelOf: (other) => peers.featureLevelOf(other),
       isUp: (other) => other !== LAST && peers.isUp(other),
     },
   };

@@ -28,16 +28,6 @@ export class ControllerClient {
     this.#options = options;
   }
 
-  /** Rejects a change that a node of version 0.2.0 would mishandle, unless every node that is up is newer. */
-  async assertUpgraded(action: string): Promise<void> {
-    const [failure] = await this.#options.router.callOthers(CLUSTER_RPCS.probeUpgraded, []);
-    if (failure === undefined) return;
-    const { node, error } = failure;
-    throw error instanceof SentinelError && error.code === "unsupported_version"
-      ? new SentinelError("invalid_request", `Cannot ${action}: node ${node} runs an older version. Upgrade it first`)
-      : new SentinelError("timed_out", `Cannot ${action}: node ${node} did not report its version. Retry shortly`);
-  }
-
   /** Registers a joining node. Fails immediately without a controller, because that node logs the error and retries. */
   async registerNode(joining: JoiningNode): Promise<NodeRegistration> {
     const { router, forwarder, metadata } = this.#options;

@@ -218,8 +218,16 @@ export const CLUSTER_RPCS = {
     idempotent: true,
   }),
 
-  /** Does nothing. A node of version 0.2.0 lacks this RPC and responds with `unsupported_version`. */
+  /** Does nothing. Versions without feature levels call it to detect even older nodes. */
   probeUpgraded: internalOperation({ handle: async () => {}, route: "explicit", rpcName: "probeUpgraded" }),
+
+  raiseFeatureLevel: internalOperation({
+    handle: async (node: BrokerNode) => await node.nodeRegistry!.raiseFeatureLevel(),
+    route: "controller",
+    rpcName: "raiseFeatureLevel",
+    idempotent: true,
+    awaitMetadata: "this_node",
+  }),
 
   alterBrokerConfig: internalOperation({
     handle: async (node: BrokerNode, change: BrokerConfigChange): Promise<void> => {
@@ -291,15 +299,7 @@ async function alterBrokerConfig(
   // Tools remove configs that were never set, such as replication throttles after a reassignment.
   const isNoOp = !change.replacesConfig && !Object.keys(change.config).some((name) => DYNAMIC_BROKER_CONFIGS.has(name));
   if (options?.validateOnly === true || isNoOp) return;
-  // A node that is down may run version 0.2.0, which would apply the built-in retention when it restarts. If dynamic
-  // configs exist already, no such node is left.
-  const [down] = node.member?.view.down ?? [];
-  if (down !== undefined && brokerConfigs.isEmpty) {
-    const detail = `Cannot set the first dynamic broker config: node ${down.id} is down and may run an older ` +
-      "version. Start or remove that node, or set the config on the topics";
-    throw new SentinelError("invalid_request", detail);
-  }
-  await node.controllerClient.assertUpgraded("alter broker configs");
+  await node.requireFeature("dynamicBrokerConfigs", "alter broker configs");
   await node.countErrors(node.router.run(CLUSTER_RPCS.alterBrokerConfig, [change]));
 }
 

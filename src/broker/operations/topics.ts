@@ -245,7 +245,7 @@ function authorizeChange(caller: Caller, [name, change]: readonly [string, Topic
 async function createTopic(node: BrokerNode, name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
   node.assertRunning();
   assertNotInternal(name);
-  if (exceedsOldLimit(options.config)) await node.controllerClient.assertUpgraded(RAISE_MESSAGE_LIMIT);
+  if (exceedsOldLimit(options.config)) await node.requireFeature("largeMessageLimit", RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.createTopic, [name, options]));
   return await changedTopic(node, name, true);
 }
@@ -254,7 +254,7 @@ async function alterTopic(node: BrokerNode, name: string, change: TopicChange): 
   node.assertRunning();
   // The partition count of an internal topic is fixed: changing it would map group ids to different coordinators.
   if (change.partitions !== undefined) assertNotInternal(name);
-  if (exceedsOldLimit(change.config)) await node.controllerClient.assertUpgraded(RAISE_MESSAGE_LIMIT);
+  if (exceedsOldLimit(change.config)) await node.requireFeature("largeMessageLimit", RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.alterTopic, [name, change]));
   node.keyIndexes.removeObsolete();
   return await changedTopic(node, name, change.partitions !== undefined);

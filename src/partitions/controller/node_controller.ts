@@ -94,10 +94,10 @@ export class NodeController {
   }
 
   async #reconcile(): Promise<void> {
-    const { metadata, nodes } = this.#options;
+    const { nodes } = this.#options;
     this.#isReconciling = true;
     try {
-      await metadata.whenCurrent();
+      await nodes.raiseFeatureLevel();
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));
     } catch (thrown) {

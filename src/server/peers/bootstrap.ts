@@ -57,7 +57,7 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
   const buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
   const dialing = { network, clock, time: new PauseAwareClock(clock), buffers };
   try {
-    return await new Bootstrap(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
+    return await new Bootstrap(platform, dialing, directory, settings, hooks).run(peerListener(settings));
   } catch (thrown) {
     await directory.lock.release();
     throw thrown;
@@ -87,6 +87,7 @@ class Bootstrap {
   /** The peer addresses of the nodes in `--cluster`. */
   readonly #addresses: readonly Address[];
   readonly #hooks: BootstrapHooks;
+  readonly #featureLevel: number;
   /** The identity that this node returns to probes. */
   #me: NodeIdentity;
   #pool: PeerPool | null = null;
@@ -97,7 +98,7 @@ class Bootstrap {
     platform: Platform,
     dialing: PeerDialing,
     directory: NodeDirectory,
-    cluster: readonly Address[],
+    { cluster = [], featureLevelMax }: Settings,
     hooks: BootstrapHooks,
   ) {
     this.#platform = platform;
@@ -105,6 +106,7 @@ class Bootstrap {
     this.#directory = directory;
     this.#addresses = cluster.map(peerAddressOf);
     this.#hooks = hooks;
+    this.#featureLevel = featureLevelMax;
     const runId = randomUuid((into) => platform.random.fill(into));
     const { directoryId, identity, standalone } = directory;
     const known = identity ?? standalone;
@@ -138,7 +140,14 @@ class Bootstrap {
         ...this.#dialing,
         log,
         onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
-        me: { clusterId, nodeId, directoryId, runId: this.#me.runId, ...own && { address: { ...own.address } } },
+        me: {
+          clusterId,
+          nodeId,
+          directoryId,
+          runId: this.#me.runId,
+          featureLevel: this.#featureLevel,
+          ...own && { address: { ...own.address } },
+        },
       });
       this.#pool = pool;
       pool.setNodes(founders);
@@ -149,6 +158,7 @@ class Bootstrap {
         peerPort: port.address,
         begin: (events) => pool.begin(events),
         setNodes: (nodes, removed) => pool.setNodes(nodes, removed),
+        setFeatureLevel: (level) => pool.featureLevel = level,
         async close() {
           await port.close();
           pool.close();
@@ -220,7 +230,7 @@ class Bootstrap {
     const reasons: string[] = [];
     for (const member of members) {
       try {
-        const message = writeMessage({ directoryId, address: { ...address } });
+        const message = writeMessage({ directoryId, address: { ...address }, featureLevel: this.#featureLevel });
         const { stream, response } = await dialPeer(this.#dialing, member, { type: PEER_FRAMES.join, message });
         stream.close("the response was received");
         if (response.type !== PEER_FRAMES.joined) {

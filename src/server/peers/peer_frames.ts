@@ -36,7 +36,7 @@ export const PEER_FRAMES = {
   joined: 15,
 } as const;
 
-/** Increment this when nodes of two releases can no longer interoperate. */
+/** The version of the handshake itself. Additions to the protocol use feature levels instead. */
 const PROTOCOL_VERSION = 1;
 const INT32_MAX = 2_147_483_647;
 
@@ -47,6 +47,7 @@ const version = z.literal(PROTOCOL_VERSION, {
 const id = text.min(1, { error: "is empty" }).max(100, { error: "is longer than 100 characters" });
 const nodeId = integer(0, INT32_MAX);
 
+const featureLevel = integer(0, INT32_MAX);
 const address = z.object({ host: text, port: integer(0, 65_535) });
 
 const greeting = z.lazy(() =>
@@ -59,6 +60,8 @@ const greeting = z.lazy(() =>
     runId: id,
     /** The sender's peer address, for a node whose metadata does not list it yet. Older versions omit and ignore it. */
     address: address.optional(),
+    /** The highest feature level that the sender supports. Absent means 0. */
+    featureLevel: featureLevel.optional(),
   })
 );
 
@@ -101,7 +104,7 @@ export const identityMessage = z.lazy(() =>
   })
 );
 
-export const joinMessage = z.object({ version, directoryId: id, address });
+export const joinMessage = z.object({ version, directoryId: id, address, featureLevel: featureLevel.optional() });
 
 export const joinedMessage = z.object({ version, clusterId: id, nodeId, nodes: z.array(initialVoter) });
 

@@ -35,6 +35,7 @@ export class PeerNode {
   #events: PeerEvents | null = null;
   /** The run ID of the peer's current process. */
   #runId: string | null = null;
+  #featureLevel = 0;
   #lastReceivedMs = -Infinity;
   /** True while the peer is ready for frames on the outbound Raft connection. */
   #acceptsRaftFrames = false;
@@ -54,6 +55,11 @@ export class PeerNode {
 
   get isUp(): boolean {
     return this.#options.time.now() - this.#lastReceivedMs < LIMITS.peerUpMsMax;
+  }
+
+  /** See `Peers.featureLevelOf`. */
+  get featureLevel(): number | null {
+    return this.#isConnected ? this.#featureLevel : null;
   }
 
   get hasCapacity(): boolean {
@@ -225,7 +231,7 @@ export class PeerNode {
    * node, which fences out a copy of its data directory. An accepted new run ID means that the previous process has
    * exited.
    */
-  #admit({ nodeId, runId }: Greeting): string | null {
+  #admit({ nodeId, runId, featureLevel = 0 }: Greeting): string | null {
     if (nodeId !== this.#options.id) return `this address belongs to node ${nodeId}, not to node ${this.#options.id}`;
     if (runId === this.#runId) return null;
     const before = this.#streams;
@@ -233,6 +239,7 @@ export class PeerNode {
     for (const stream of before) stream.close("the node restarted", { isLost: true });
     this.#reportStopped();
     this.#runId = runId;
+    this.#featureLevel = featureLevel;
     return null;
   }
 

@@ -1,3 +1,4 @@
+import { featureLevelMismatch } from "../../base/feature_level.ts";
 import { type Address, formatAddress } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -18,6 +19,8 @@ export interface PeerPoolOptions extends PeerDialing {
 
 /** Manages the connections between this node and all other nodes of the cluster. */
 export class PeerPool implements Peers {
+  /** The feature level of the cluster. Peers that do not support it are rejected. */
+  featureLevel = 0;
   readonly #options: PeerPoolOptions;
   readonly #nodes = new Map<NodeId, PeerNode>();
   /** Nodes that are dialed at the address in their `hello` until the metadata lists them. */
@@ -96,6 +99,11 @@ export class PeerPool implements Peers {
     return node === this.#options.me.nodeId || (this.#nodes.get(node)?.isUp ?? false);
   }
 
+  featureLevelOf(node: NodeId): number | null {
+    const { me } = this.#options;
+    return node === me.nodeId ? me.featureLevel ?? 0 : this.#nodes.get(node)?.featureLevel ?? null;
+  }
+
   close(): void {
     this.#cancelCheck();
     for (const node of this.#nodes.values()) node.close("this node is shutting down");
@@ -119,7 +127,9 @@ export class PeerPool implements Peers {
         "one of them needs another data directory";
     }
     if (other.runId === me.runId) return "this address belongs to the node itself";
-    if (other.nodeId !== me.nodeId && other.directoryId !== me.directoryId) return null;
+    if (other.nodeId !== me.nodeId && other.directoryId !== me.directoryId) {
+      return featureLevelMismatch(`node ${other.nodeId}`, other.featureLevel ?? 0, this.featureLevel);
+    }
     return `two processes run as node ${me.nodeId}: the data directory was copied`;
   }
 
