@@ -16,6 +16,7 @@ export const FEATURE_LEVEL_MAX = 1;
 export const FEATURES = {
   dynamicBrokerConfigs: 1,
   largeMessageLimit: 1,
+  racks: 1,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

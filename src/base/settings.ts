@@ -14,6 +14,8 @@ import { validateCorsOrigin, validateHttpName, validatePushUrl } from "./web_ori
 const port = integer(0, 65_535);
 const INT32_MAX = 2_147_483_647;
 const NOT_EMPTY = { error: "must not be empty" };
+const RACK_NAME = /^[!-~]{1,255}$/;
+const RACK_NAME_ERROR = "must be 1 to 255 printable ASCII characters without spaces";
 
 /** Adapts a function that returns an error message, or null, to a zod refinement. */
 function validatedBy(validate: (value: string) => string | null) {
@@ -228,6 +230,10 @@ export const SETTINGS = z.object({
     valueName: "NODES",
     help:
       "Nodes of the cluster, identical on every node: h1:9092,h2:9092,h3:9092. Nodes connect to each other on these ports + 2",
+  }),
+  rack: flag(text().regex(RACK_NAME, { error: RACK_NAME_ERROR }).optional(), {
+    valueName: "NAME",
+    help: "Rack or availability zone of this node. Replicas and metadata voters are spread over the racks",
   }),
   featureLevelMax: flag(integer(0, FEATURE_LEVEL_MAX).default(FEATURE_LEVEL_MAX), {
     valueName: "LEVEL",

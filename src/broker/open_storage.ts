@@ -53,7 +53,8 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const state = await openNodeState({ disk, random }, directory, onError);
-  const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random, onError, log });
+  const memberOptions = { clock, random, onError, log, rack: settings.rack };
+  const member = cluster === undefined ? null : new ClusterMember(cluster, state, memberOptions);
   const node = { node: settings.nodeId, clock, random, state, member };
   const errorHook = onError === undefined ? {} : { onError };
   const { directoryId } = directory;

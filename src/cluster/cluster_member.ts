@@ -19,6 +19,7 @@ import { ReplicatedLog } from "./replicated_log.ts";
 export interface ClusterMemberOptions extends Pick<RaftDriverOptions, "onError" | "log"> {
   readonly clock: Clock;
   readonly random: Random;
+  readonly rack?: string | undefined;
 }
 
 /** A partition and its assigned nodes, preferred leader first. */
@@ -37,6 +38,8 @@ export class ClusterMember {
   readonly view: ClusterView;
   readonly clusterClock: ClusterClock;
   readonly peers: Peers;
+  /** The racks in the metadata log. `NodeRacks` maintains them; read them through `rackOf`. */
+  readonly storedRacks = new Map<NodeId, string | null>();
   readonly #cluster: ClusterNode;
   readonly #driver: RaftDriver;
   readonly #clock: Clock;
@@ -58,7 +61,7 @@ export class ClusterMember {
     this.#nodes = initialVoters.map(({ id }) => id);
     this.peers = peers;
     const others = initialVoters.filter(({ id }) => id !== this.node);
-    this.view = new ClusterView(this.node, others, peers);
+    this.view = new ClusterView(this.node, others, peers, options.rack);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.
     const isAssignmentCurrent = (): boolean => this.#metadata?.isCurrent ?? true;
@@ -81,6 +84,13 @@ export class ClusterMember {
     this.view.setOthers(others);
     this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, removed);
+  }
+
+  /** The node's `--rack`, or null if it has none or it is not known yet. For a node that is down, its last rack. */
+  rackOf(node: NodeId): string | null {
+    const [announced, stored] = [this.view.announcedRack(node), this.storedRacks.get(node)];
+    if (announced !== undefined && (this.view.isUp(node) || stored === undefined)) return announced;
+    return stored ?? null;
   }
 
   /** The cluster's feature level, according to the metadata that this node has applied. */

@@ -36,6 +36,8 @@ interface Announcement {
   readonly resigned: readonly Leadership[];
   /** The sender is transferring its leaderships and will then shut down. */
   readonly isStopping: boolean;
+  /** The sender's `--rack`. */
+  readonly rack: string | null;
 }
 
 /** An announcement starts with `{`, which never starts a Raft frame. */
@@ -49,12 +51,14 @@ export class ClusterView {
   #others: readonly NodeId[] = [];
   readonly #nodes = new Map<NodeId, NodeDescription>();
   readonly #leaders = new Map<string, LeaderHint>();
+  readonly #racks = new Map<NodeId, string | null>();
   readonly #stopping = new Set<NodeId>();
   /** The partitions that this node leads, keyed by `<topic id>-<partition>`. */
   readonly #led = new Map<string, Leadership>();
   #unannounced: Leadership[] = [];
 
-  constructor(node: NodeId, others: readonly PeerAddress[], peers: Pick<Peers, "send" | "isUp">) {
+  constructor(node: NodeId, others: readonly PeerAddress[], peers: Pick<Peers, "send" | "isUp">, rack?: string) {
+    this.#racks.set(node, rack ?? null);
     this.#node = node;
     this.#peers = peers;
     this.setOthers(others);
@@ -88,6 +92,11 @@ export class ClusterView {
   /** Whether the node is up and not shutting down, and is therefore eligible for leadership. */
   isEligibleLeader(node: NodeId): boolean {
     return this.isUp(node) && !this.#stopping.has(node);
+  }
+
+  /** The rack that the node last announced: null if it has none, undefined if it has not announced anything. */
+  announcedRack(node: NodeId): string | null | undefined {
+    return this.#racks.get(node);
   }
 
   /** Announces that this node is shutting down. */
@@ -150,6 +159,7 @@ export class ClusterView {
     const announcement = parseAnnouncement(frame);
     if (announcement === null) return true;
     if (announcement.node !== null) this.#nodes.set(from, { id: from, ...announcement.node });
+    this.#racks.set(from, announcement.rack);
     if (announcement.isStopping) this.#stopping.add(from);
     else this.#stopping.delete(from);
     this.#recordLeaders(from, announcement.leads);
@@ -167,7 +177,8 @@ export class ClusterView {
   #send(to: NodeId, leads: readonly Leadership[], resigned: readonly Leadership[] = []): void {
     const { host, port, http, listeners } = this.#nodes.get(this.#node) ?? {};
     const node = host === undefined ? null : { host, port: port!, http: http!, ...(listeners && { listeners }) };
-    const announcement: Announcement = { node, leads, resigned, isStopping: this.#stopping.has(this.#node) };
+    const rack = this.#racks.get(this.#node) ?? null;
+    const announcement: Announcement = { node, rack, leads, resigned, isStopping: this.#stopping.has(this.#node) };
     this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(announcement))]);
   }
 
@@ -200,7 +211,8 @@ function parseAnnouncement(frame: Uint8Array): Announcement | null {
   }
   const { node, leads, resigned = [], isStopping } = value;
   const isValid = (node === null || isEndpoint(node)) && isLeadershipList(leads) && isLeadershipList(resigned);
-  return isValid ? { node, leads, resigned, isStopping: isStopping === true } : null;
+  const rack = typeof value.rack === "string" ? value.rack : null;
+  return isValid ? { node, rack, leads, resigned, isStopping: isStopping === true } : null;
 }
 
 function isEndpoint(value: unknown): value is Omit<NodeDescription, "id"> {

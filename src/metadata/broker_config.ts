@@ -81,7 +81,7 @@ function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: 
   const named = [...settings.listeners ?? []].map(([name, address]) => ({ name, ...address }));
   return [
     ["broker.id", "int", String(settings.nodeId), "-1", "Alias of node.id"],
-    ["broker.rack", "string", null, null, "Rack of the broker. Not used"],
+    ["broker.rack", "string", settings.rack ?? null, null, "Rack or availability zone of this node (--rack)"],
     [
       "process.roles",
       "list",

@@ -10,6 +10,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { FeatureLevels } from "./feature_levels.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
+import { NodeRacks } from "./node_racks.ts";
 import type { JoiningNode } from "../cluster/peers.ts";
 import type { InitialVoter } from "../storage/data_directory.ts";
 import { Mutex } from "../base/async.ts";
@@ -28,6 +29,7 @@ export interface NodeRegistration {
 }
 
 export class NodeRegistry {
+  readonly racks: NodeRacks;
   readonly #options: NodeRegistryOptions;
   readonly #nodes: Map<NodeId, InitialVoter>;
   /** Ids of nodes that were removed: they are never reused. */
@@ -42,6 +44,7 @@ export class NodeRegistry {
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
+    this.racks = new NodeRacks(options);
     this.#levels = new FeatureLevels({ ...options, supported: options.featureLevelMax });
     this.#nodes = new Map(options.member.initialVoters.map((initialVoter) => [initialVoter.id, initialVoter]));
   }
@@ -73,7 +76,7 @@ export class NodeRegistry {
   /** Applies a metadata record. Returns false if other tables must also see the record. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isResetPending = true;
-    if (this.#levels.apply(record)) return true;
+    if (this.#levels.apply(record) || this.racks.apply(record)) return true;
     if (!this.validate(record)) return false;
     // Clear lazily, because a cluster whose membership never changed has no node records.
     if (this.#isResetPending) {
@@ -100,7 +103,7 @@ export class NodeRegistry {
   validate(record: MetadataRecord): boolean {
     if (record.type === "node") nodeOf(record);
     else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
-    else return this.#levels.validate(record);
+    else return this.#levels.validate(record) || this.racks.validate(record);
     return true;
   }
 
@@ -108,6 +111,7 @@ export class NodeRegistry {
   snapshot(): MetadataRecord[] {
     return [
       ...this.#levels.snapshot(),
+      ...this.racks.snapshot(),
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
       ...[...this.#removed].map((id) => ({ type: "node_gone", id })),

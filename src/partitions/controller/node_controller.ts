@@ -98,6 +98,7 @@ export class NodeController {
     this.#isReconciling = true;
     try {
       await nodes.raiseFeatureLevel();
+      await nodes.racks.store(nodes.ids);
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));
     } catch (thrown) {
