@@ -14,6 +14,8 @@ export interface NodeDescription {
   readonly port: number;
   /** `http://host:port`, or null without an HTTP listener. */
   readonly http: string | null;
+  /** Set by `describeCluster` if the node has a rack. */
+  readonly rack?: string;
   /** The advertised addresses of the node's additional binary listeners. */
   readonly listeners?: readonly NamedAddress[];
 }

@@ -59,8 +59,8 @@ export function getCluster(app: HttpAppContext, exchange: Exchange): Response {
   return respond(exchange, 200, {
     clusterId,
     controller,
-    nodes: nodes.map(({ id, host, port, http }) => ({ id, host, port, http })),
-    down: down.map(({ id, host, port, http }) => ({ id, host, port, http })),
+    nodes: nodes.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
+    down: down.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
     leaders,
     ...next,
   });

@@ -267,6 +267,7 @@ const nodeListSchema = z.lazy(() =>
     host: z.string(),
     port: z.number().int(),
     http: z.string().nullable(),
+    rack: z.string().optional().describe("The node's --rack, if it has one"),
   }))
 );
 

@@ -21,6 +21,7 @@ import type {
   BrokerCounters,
   ClusterDescription,
   LogDirectoryDescription,
+  NodeDescription,
   PartitionDescription,
   PartitionState,
 } from "../../partitions/types.ts";
@@ -49,8 +50,13 @@ export interface NodeStats {
 export const CLUSTER_OPERATIONS = {
   /** Needs no ACL, because every client must know which nodes to connect to. */
   describeCluster: syncOperation({
-    handle: ({ member, endpoints, metadata, directory, nodeRegistry }: BrokerNode): ClusterDescription => {
-      const { nodes, down } = member?.view ?? { nodes: [endpoints.advertised], down: [] };
+    handle: ({ member, endpoints, metadata, directory, nodeRegistry, settings }: BrokerNode): ClusterDescription => {
+      const withRack = (node: NodeDescription): NodeDescription => {
+        const rack = member === null ? settings.rack : member.rackOf(node.id);
+        return rack == null ? node : { ...node, rack };
+      };
+      const nodes = (member?.view.nodes ?? [endpoints.advertised]).map(withRack);
+      const down = member?.view.down.map(withRack) ?? [];
       const { controller, controllerEpoch } = metadata;
       const leaving = nodeRegistry?.leaving ?? [];
       return { clusterId: directory.clusterId, controller: controller ?? -1, controllerEpoch, nodes, down, leaving };

@@ -15,6 +15,7 @@ import type { NodeRegistry } from "../../metadata/node_registry.ts";
 import type { ClusterStatus, OngoingReassignment } from "../../metadata/cluster_status.ts";
 import {
   balancingReassignments,
+  internalRackReassignments,
   type Layout,
   requiredReassignments,
   validateNodeRemoval,
@@ -90,7 +91,12 @@ export class NodeController {
 
   get #layout(): Layout {
     const { topics, member } = this.#options;
-    return { topics: [...topics.values()], staying: member.nodes, isUp: (node) => member.view.isUp(node) };
+    return {
+      topics: [...topics.values()],
+      staying: member.nodes,
+      isUp: (node) => member.view.isUp(node),
+      rackOf: (node) => member.rackOf(node),
+    };
   }
 
   async #reconcile(): Promise<void> {
@@ -101,6 +107,7 @@ export class NodeController {
       await nodes.racks.store(nodes.ids);
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));
+      await this.#startReassignments(internalRackReassignments(this.#layout));
     } catch (thrown) {
       // A leader changed or a topic was deleted. The next round works from the new state.
       if (!(thrown instanceof SentinelError)) throw thrown;

@@ -1,6 +1,6 @@
 /** Pure functions that plan partition reassignments when nodes join, leave or are unevenly loaded. */
 import { type NodeId, partitionName } from "../../base/ids.ts";
-import { balanceReplicas, loadsOf, refillReplicas } from "../../cluster/replica_placement.ts";
+import { balanceReplicas, loadsOf, refillReplicas, spreadOverRacks } from "../../cluster/replica_placement.ts";
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
 import { safeReplicas } from "../../metadata/replication_factor.ts";
 import type { Topic } from "../topic_registry.ts";
@@ -12,6 +12,7 @@ export interface Layout {
   /** The nodes that are not leaving. */
   readonly staying: readonly NodeId[];
   readonly isUp: (node: NodeId) => boolean;
+  readonly rackOf: (node: NodeId) => string | null;
 }
 
 /** A reassignment temporarily needs a second replica, which requires `durability=fsync`. */
@@ -23,7 +24,7 @@ export function isMovable({ settings }: Topic): boolean {
  * Returns the reassignments that the controller starts automatically: those that raise a topic to its target
  * replication factor, and those that drain leaving nodes. Partitions without a leader are skipped until they have one.
  */
-export function requiredReassignments({ topics, staying, isUp }: Layout): OngoingReassignment[] {
+export function requiredReassignments({ topics, staying, isUp, rackOf }: Layout): OngoingReassignment[] {
   const due = topics.filter(isMovable).flatMap(
     ({ entry: { name: topic, assignment, growsTo = 0 }, replicas: localReplicas }) => {
       const isInternal = isInternalTopic(topic);
@@ -38,12 +39,30 @@ export function requiredReassignments({ topics, staying, isUp }: Layout): Ongoin
     },
   );
   if (due.length === 0) return [];
-  const placed = refillReplicas(due, loadsOf(staying, isUp, topics.flatMap(({ entry }) => entry.assignment!)));
+  const placed = refillReplicas(due, loadsOf(staying, isUp, topics.flatMap(({ entry }) => entry.assignment!), rackOf));
   return due.map(({ topic, partition, nodes: before }, at) => ({ topic, partition, nodes: placed[at]!, before }));
 }
 
-/** Returns the reassignments that spread the partitions of user topics evenly over the nodes that are up. */
-export function balancingReassignments({ topics: all, staying, isUp }: Layout): OngoingReassignment[] {
+/**
+ * Returns the reassignments that spread internal topics over the racks. The controller starts them automatically,
+ * because it creates these topics as soon as it is elected, when it may not know all nodes or their racks.
+ */
+export function internalRackReassignments({ topics: all, staying, isUp, rackOf }: Layout): OngoingReassignment[] {
+  if (staying.every((node) => rackOf(node) === null)) return [];
+  const topics = all.filter(({ entry }) => isInternalTopic(entry.name));
+  const settled = topics.flatMap(({ entry: { name: topic, assignment, moves }, replicas }) =>
+    assignment!.map((before, partition) => ({ topic, partition, before })).filter(({ partition }) =>
+      replicas[partition]!.leader !== null && (moves.get(partition) ?? null) === null
+    )
+  );
+  const loads = loadsOf(staying, isUp, topics.flatMap(({ entry }) => entry.assignment!), rackOf);
+  const placed = spreadOverRacks(settled.map(({ before }) => before), loads);
+  return settled.map((each, at) => ({ ...each, nodes: placed[at]! }))
+    .filter(({ nodes, before }) => String(nodes) !== String(before));
+}
+
+/** Returns the reassignments that spread the partitions of user topics over the racks and the nodes that are up. */
+export function balancingReassignments({ topics: all, staying, isUp, rackOf }: Layout): OngoingReassignment[] {
   const topics = all.filter(({ entry }) => !isInternalTopic(entry.name));
   const movable = topics.filter(isMovable).flatMap(({ entry: { name: topic, assignment }, replicas }) =>
     assignment!.map((before, partition) => ({ topic, partition, before, share: (partition + 0.5) / replicas.length }))
@@ -51,7 +70,7 @@ export function balancingReassignments({ topics: all, staying, isUp }: Layout): 
   );
   // Partitions are moved in list order, so interleave the topics to move an equal share of each.
   movable.sort((one, other) => one.share - other.share || (one.topic < other.topic ? -1 : 1));
-  const loads = loadsOf(staying.filter(isUp), isUp, topics.flatMap(({ entry }) => entry.assignment!));
+  const loads = loadsOf(staying, isUp, topics.flatMap(({ entry }) => entry.assignment!), rackOf);
   const placed = balanceReplicas(movable.map(({ before }) => before), loads);
   return movable.map(({ topic, partition, before }, at) => ({ topic, partition, nodes: placed[at]!, before }))
     .filter(({ nodes, before }) => String(nodes) !== String(before));

@@ -25,7 +25,7 @@ import { replicaOf, type Topic } from "../topic_registry.ts";
 export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
   /** Null on a standalone broker. */
-  readonly member: Pick<ClusterMember, "nodes" | "view"> | null;
+  readonly member: Pick<ClusterMember, "nodes" | "view" | "rackOf"> | null;
   readonly random: Random;
   readonly configDefaults: TopicConfigDefaults;
   /** The partition count used when a request specifies none. */
@@ -159,9 +159,10 @@ export class TopicChangeValidator {
   }
 
   #place(partitions: number, replicas: number): NodeId[][] {
-    const { nodes, view } = this.#options.member!;
+    const member = this.#options.member!;
     const placed = [...this.#table.entries()].flatMap(({ assignment }) => assignment ?? []);
-    return placeReplicas(partitions, replicas, loadsOf(nodes, (id) => view.isUp(id), placed));
+    const loads = loadsOf(member.nodes, (id) => member.view.isUp(id), placed, (id) => member.rackOf(id));
+    return placeReplicas(partitions, replicas, loads);
   }
 
   #assertPartitionCount(partitions: number, added: number): void {

@@ -57,8 +57,8 @@ export async function handleMetadata(context: HandlerContext, payload: Uint8Arra
   return {
     clusterId: cluster.clusterId,
     controller: cluster.controller,
-    brokers: cluster.nodes.map(({ id, host, port, http }) => ({ id, host, port, http })),
-    down: cluster.down.map(({ id, host, port, http }) => ({ id, host, port, http })),
+    brokers: cluster.nodes.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
+    down: cluster.down.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
     topics,
   } satisfies MetadataReply;
 }

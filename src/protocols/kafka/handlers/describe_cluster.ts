@@ -27,7 +27,13 @@ export const describeClusterHandler = defineHandler(describeClusterApi, {
       errorCode: KAFKA_ERRORS.NONE,
       clusterId: cluster.clusterId,
       controllerId: controllerFor({ broker, nodeId }),
-      brokers: reachableNodes(context).map(({ id, host, port }) => ({ brokerId: id, host, port, isFenced: false })),
+      brokers: reachableNodes(context).map(({ id, host, port, rack = null }) => ({
+        brokerId: id,
+        host,
+        port,
+        rack,
+        isFenced: false,
+      })),
       clusterAuthorizedOperations: includeClusterAuthorizedOperations
         ? operationsOnCluster(broker)
         : OPERATIONS_OMITTED,

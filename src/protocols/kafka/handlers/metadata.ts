@@ -71,7 +71,7 @@ function clusterPart(
   const { broker } = context;
   const cluster = broker.describeCluster();
   return {
-    brokers: reachableNodes(context).map(({ id, host, port }) => ({ nodeId: id, host, port })),
+    brokers: reachableNodes(context).map(({ id, host, port, rack = null }) => ({ nodeId: id, host, port, rack })),
     clusterId: cluster.clusterId,
     controllerId: controllerFor(context),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations

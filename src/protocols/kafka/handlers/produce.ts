@@ -98,7 +98,7 @@ async function withLeaders(results: ProduceResponse["responses"], context: Reque
   }
   return {
     responses,
-    nodeEndpoints: reachableNodes(context).map(({ id, host, port }) => ({ nodeId: id, host, port })),
+    nodeEndpoints: reachableNodes(context).map(({ id, host, port, rack = null }) => ({ nodeId: id, host, port, rack })),
   };
 }
 

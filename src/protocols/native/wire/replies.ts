@@ -46,7 +46,9 @@ export const getByKeyReply = z.object({ partition: int32, highWatermark: count, 
 
 const partitionMetadata = z.object({ partition: int32, leader: int32, epoch: int32, replicas: nodeIds, isr: nodeIds });
 
-const brokers = z.lazy(() => z.array(z.object({ id: int32, host: text, port: int32, http: text.nullable() })));
+const brokers = z.lazy(() =>
+  z.array(z.object({ id: int32, host: text, port: int32, http: text.nullable(), rack: text.optional() }))
+);
 
 export const metadataReply = z.lazy(() =>
   z.object({
