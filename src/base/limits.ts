@@ -596,6 +596,10 @@ export const LIMITS = {
   recoveryMsMax: 120_000,
   /** How long a cluster status request waits for each node to report its replicas. */
   statusRequestMsMax: 2_000,
+  /** A follower that needs longer to store what was committed before a status request does not count as healthy. */
+  statusCatchUpMsMax: 1_000,
+  /** A log line or status reason names this many partitions and counts the rest, so that it stays readable. */
+  listedPartitionsMax: 5,
 
   /** Initial voters of a cluster. Each votes on every metadata change. */
   initialVotersMax: 9,

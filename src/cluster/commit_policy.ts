@@ -56,7 +56,7 @@ export interface CommitPolicy {
   /** See `Replica`. */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
   /** The leader's view of the other replicas. */
-  readonly followers?: readonly Pick<Progress, "replica" | "matchOffset" | "caughtUpMs">[];
+  readonly followers?: readonly Progress[];
   /** Set by the replica. Called when `leader`, `isLeader` or `epoch` changes. */
   onRole: (() => void) | null;
   /** Set by the replica. Called when it loses leadership; the outcome of pending appends is then unknown. */

@@ -7,6 +7,7 @@ import { assert } from "../base/assert.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
+import { isIn } from "../raft/quorum.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import type { LogListener } from "../storage/log_listener.ts";
@@ -137,6 +138,10 @@ export class LocalReplica implements Replica, LogListener {
     return this.#log.endOffset;
   }
 
+  get durableOffset(): Offset {
+    return this.#log.durableOffset;
+  }
+
   get epoch(): Epoch {
     return this.#policy.epoch;
   }
@@ -151,9 +156,19 @@ export class LocalReplica implements Replica, LogListener {
 
   get followers(): readonly FollowerState[] {
     if (!this.isLeader) return [];
-    return (this.#policy.followers ?? []).map(({ replica: { node }, matchOffset, caughtUpMs }) => {
+    const nowMs = this.#clock.monotonicMs();
+    const voters = this.members?.voters ?? [];
+    return (this.#policy.followers ?? []).map((progress) => {
+      const { replica, matchOffset, hasReplied, lastReplyMs, caughtUpMs } = progress;
       const lag = Math.max(0, this.highWatermark - Math.max(matchOffset, this.localStartOffset));
-      return { node, lag, isInSync: lag === 0 || this.#clock.monotonicMs() - caughtUpMs < LIMITS.replicaLagMsMax };
+      const isInSync = isIn(voters, replica) && progress.isInSync(lag, nowMs);
+      const follower = { node: replica.node, lag, isInSync };
+      if (!hasReplied) return follower;
+      return {
+        ...follower,
+        replyAgeMs: nowMs - lastReplyMs,
+        caughtUpAgeMs: nowMs - (lag === 0 ? lastReplyMs : caughtUpMs),
+      };
     });
   }
 

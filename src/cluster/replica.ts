@@ -52,8 +52,11 @@ export interface FollowerState {
   readonly node: NodeId;
   /** The number of committed offsets that the follower has not acknowledged as durable. */
   readonly lag: number;
-  /** False if the follower lags and has not caught up within `LIMITS.replicaLagMsMax`. */
+  /** Whether the follower is a voter that keeps up with the leader. See `Progress.isInSync`. */
   readonly isInSync: boolean;
+  /** The time since the follower's last reply, and since it was last caught up. Absent until it replies to this leader. */
+  readonly replyAgeMs?: number;
+  readonly caughtUpAgeMs?: number;
 }
 
 export interface Replica {
@@ -63,6 +66,8 @@ export interface Replica {
   readonly highWatermark: Offset;
   readonly startOffset: Offset;
   readonly endOffset: Offset;
+  /** The local log is synced up to this offset. Absent if there is no local log. */
+  readonly durableOffset?: Offset;
   /**
    * `highWatermark` without trailing Raft control batches, and at least `startOffset`. It never decreases from one leader to
    * the next. Offsets from here to `highWatermark` are valid positions that have nothing to read yet.

@@ -6,7 +6,19 @@ import type { NodeId, PartitionId } from "../base/ids.ts";
  */
 export type PreferredElection = "elected" | "leads_already" | "not_available";
 
-export interface ClusterStatus {
+/** Whether a node can be stopped. The reasons are sentences for an operator. */
+export interface StopSafety {
+  /** Whether every partition and the metadata log keep a working quorum if any one node stops. */
+  readonly isSafeToStop: boolean;
+  /** Failures, lag and missing information. These end when the cluster is healthy. */
+  readonly unsafeReasons: readonly string[];
+  /** Groups with fewer than three replicas. They are unavailable during a restart even in a healthy cluster. */
+  readonly downtimeReasons: readonly string[];
+}
+
+export interface ClusterStatus extends StopSafety {
+  /** The voters of the metadata log. The other nodes are observers. */
+  readonly voters: readonly NodeId[];
   /**
    * `downMs` is the minimum time for which the node has been unreachable from the responding node, or null if it is up.
    */

@@ -51,6 +51,8 @@ export class Progress {
   /** The round of the latest probe. Replies from earlier rounds refer to offsets that the leader has abandoned. */
   #probeRound = 0;
   #committedAtHeartbeat: Offset = Infinity;
+  /** A follower that is new to this leader, or was unreachable, must reach this offset to enter the ISR. */
+  #isrEntryOffset: Offset;
   /** Unacknowledged appends, oldest first. */
   #inflight: { readonly endOffset: Offset; readonly sizeBytes: number }[] = [];
   #inflightBytes = 0;
@@ -60,6 +62,19 @@ export class Progress {
     this.nextOffset = nextOffset;
     this.lastReplyMs = nowMs;
     this.caughtUpMs = nowMs;
+    this.#isrEntryOffset = nextOffset;
+  }
+
+  /** Records the time of a reply. `committedOffset` is the leader's. */
+  replied(nowMs: number, committedOffset: Offset): void {
+    if (nowMs - this.lastReplyMs >= LIMITS.peerUpMsMax) this.#isrEntryOffset = committedOffset;
+    this.lastReplyMs = nowMs;
+  }
+
+  /** Whether the follower is replying, and either has no `lag` or was caught up within `replicaLagMsMax`. */
+  isInSync(lag: number, nowMs: number): boolean {
+    if (nowMs - this.lastReplyMs >= LIMITS.peerUpMsMax) return false;
+    return lag === 0 || (this.matchOffset >= this.#isrEntryOffset && nowMs - this.caughtUpMs < LIMITS.replicaLagMsMax);
   }
 
   /** Whether the leader may send records now. */

@@ -738,7 +738,7 @@ export class RaftGroup {
     const follower = this.#followerOf(from);
     if (follower === null || reply.epoch < this.#epoch) return;
     if (reply.epoch > this.#epoch) return this.#becomeFollower(reply.epoch, null);
-    follower.lastReplyMs = this.#nowMs;
+    follower.replied(this.#nowMs, this.#log.committedOffset);
     follower.round = Math.max(follower.round, reply.round);
     if (!follower.isCurrent(reply)) return;
     follower.startOffset = Math.max(follower.startOffset, reply.startOffset);

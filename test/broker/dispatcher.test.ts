@@ -18,7 +18,7 @@ const RPC_NAMES = words(`
   committedProducer createAcls createToken createTopic deleteAcls deleteRecordsBefore deleteTopic describeProducers
   electPreferred fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups listOffset lookUpKey
   ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce raiseFeatureLevel reassign removeNode
-  removePasswords retryDeadLetters revokeToken setPasswords takeLeases waitForLeaders
+  removePasswords reportNode retryDeadLetters revokeToken setPasswords takeLeases waitForLeaders
 `);
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");
 

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { inSync } from "../../src/partitions/describe_topic.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { ENGINES } from "../storage/log_lifecycle.ts";
 import { bySize } from "../test_size.ts";
@@ -29,7 +28,7 @@ async function run(nodes: ThreeNodes, random: SeededRandom): Promise<void> {
   await nodes.settle();
 }
 
-test("a lagging replica leaves the ISR after replicaLagMsMax and rejoins when it has caught up", async () => {
+test("a replica that stops replying leaves the ISR after peerUpMsMax and rejoins when it has caught up", async () => {
   const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(1));
   await nodes.start();
   await nodes.settle();
@@ -37,11 +36,11 @@ test("a lagging replica leaves the ISR after replicaLagMsMax and rejoins when it
   const { node } = leader().followers[0]!;
   const after = async (ms: number): Promise<number[]> => {
     for (let passedMs = 0; passedMs < ms; passedMs += 250) await nodes.pass(250, true);
-    return inSync([node], leader().followers);
+    return leader().followers.filter((each) => each.node === node && each.isInSync).map((each) => each.node);
   };
   nodes.crash(node, "kill");
   while (leader().endOffset === leader().highWatermark) nodes.append();
-  assert.deepEqual([await after(LIMITS.replicaLagMsMax - 2_000), await after(3_000)], [[node], []]);
+  assert.deepEqual([await after(LIMITS.peerUpMsMax - 2_000), await after(3_000)], [[node], []]);
   await nodes.startNode(node);
   assert.deepEqual(await after(3_000), [node]);
 });

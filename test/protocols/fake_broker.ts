@@ -77,7 +77,16 @@ export class FakeBroker implements BrokerApi {
     moves: () => [],
     removeNode: async () => {},
     balance: async () => [],
-    status: async () => ({ nodes: [], viewAgeMs: 0, moves: [], troubles: [] }),
+    status: async () => ({
+      nodes: [],
+      voters: [],
+      viewAgeMs: 0,
+      moves: [],
+      troubles: [],
+      isSafeToStop: true,
+      unsafeReasons: [],
+      downtimeReasons: [],
+    }),
   };
   readonly partitionsDefault: number = 1;
   isReady = true;

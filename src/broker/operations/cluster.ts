@@ -15,7 +15,7 @@ import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../../metadata/
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
 import type { ReassignmentRequest } from "../../metadata/topic_table.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../../partitions/counters.ts";
-import { describeProblems, describeReplicaProblem } from "../../partitions/describe_topic.ts";
+import { assessStopSafety, type NodeReport } from "../../partitions/stop_safety.ts";
 import { mustGet, replicaOf, type Topic } from "../../partitions/topic_registry.ts";
 import type {
   BrokerCounters,
@@ -27,8 +27,9 @@ import type {
 } from "../../partitions/types.ts";
 import type { StoreStats } from "../../storage/key_value_store.ts";
 import type { BrokerNode } from "../broker_node.ts";
+import { replicaProblems, reportLegacyNode, reportNode, requiredGroups } from "../node_reports.ts";
 import { internalOperation, onCluster, operation, property, syncOperation } from "./operation.ts";
-import { replicaStates, topicDescription } from "./topics.ts";
+import { replicaStates, TOPIC_RPCS, topicDescription } from "./topics.ts";
 
 /** A partition's leader and replicas. During a reassignment, `replicas` contains both the old and the new nodes. */
 export interface PartitionPlacement extends PartitionDescription {
@@ -198,7 +199,7 @@ export const PLACEMENT_OPERATIONS = {
     route: "local",
   }),
 
-  /** Returns the state of the nodes, the reassignments in progress, and the replica problems of each node that is up. */
+  /** Asks every node that is up for its state, and decides whether any one node can be stopped. */
   status: operation({ handle: clusterStatus, acl: onCluster("describe"), route: "local" }),
 };
 
@@ -285,8 +286,16 @@ export const CLUSTER_RPCS = {
     rpcName: "hasReleased",
   }),
 
+  reportNode: internalOperation({
+    handle: reportNode,
+    route: "explicit",
+    rpcName: "reportNode",
+    allowsStaleMetadata: true,
+  }),
+
+  /** Versions without `reportNode` call and serve this instead. */
   replicaProblems: internalOperation({
-    handle: replicaProblems,
+    handle: async (node: BrokerNode, _id: NodeId): Promise<readonly ReplicaProblem[]> => replicaProblems(node),
     route: "explicit",
     rpcName: "ownTroubles",
     // A node must be able to report that its metadata log is corrupt.
@@ -334,33 +343,54 @@ function reassignmentsOf({ entry: { name: topic, assignment, moves } }: Topic): 
 }
 
 async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
+  const unknowns: string[] = [];
+  // Stale metadata would hide partitions and nodes.
+  const { controller } = node.metadata;
+  if (controller === null) unknowns.push(`Node ${node.id} knows no controller`);
+  else if (node.member !== null) {
+    await node.router.call(controller, CLUSTER_RPCS.syncMetadata, [true], LIMITS.statusRequestMsMax).result.catch(
+      (thrown: Error) =>
+        unknowns.push(`The controller did not confirm that the metadata is current: ${thrown.message}`),
+    );
+  }
   const view = node.nodeController?.checkLiveness() ??
     { nodes: [{ id: node.id, downMs: null, isLeaving: false }], viewAgeMs: 0 };
-  const problems = await Promise.all(
-    view.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
-      node.router.call(id, CLUSTER_RPCS.replicaProblems, [id], LIMITS.statusRequestMsMax).result.catch(
-        (thrown: unknown) => {
-          const detail = `the node did not report the state of its replicas: ${asSentinelError(thrown).message}`;
-          return [{ topic: METADATA_TOPIC, partition: 0, node: id, detail }];
-        },
-      )
-    ),
-  );
-  return { ...view, moves: ongoingReassignments(node), troubles: problems.flat() };
+  const known = new Set(requiredGroups(node).map(({ group }) => group));
+  const up = view.nodes.filter(({ downMs }) => downMs === null).map(({ id }) => id);
+  const results = await Promise.all(up.map((id) => requestReport(node, id).catch(asSentinelError)));
+  const reports = new Map<NodeId, NodeReport>();
+  const troubles = results.flatMap((result, at) => {
+    const id = up[at]!;
+    if (!(result instanceof SentinelError)) {
+      reports.set(id, result);
+      return result.problems;
+    }
+    unknowns.push(`Node ${id} did not report its state: ${result.message}`);
+    const detail = `the node did not report the state of its replicas: ${result.message}`;
+    return [{ topic: METADATA_TOPIC, partition: 0, node: id, detail }];
+  });
+  // The status does not cover topics that were created or deleted during the request.
+  const groups = requiredGroups(node).filter(({ group }) => known.has(group));
+  const voters = node.metadata.members?.voters.map((voter) => voter.node) ?? [node.id];
+  return {
+    ...view,
+    voters,
+    moves: ongoingReassignments(node),
+    troubles,
+    ...assessStopSafety(groups, reports, unknowns),
+  };
 }
 
-/** Lists the problems of this node's replicas, including its replica of the metadata log. */
-async function replicaProblems(
-  { topics, metadata, member }: BrokerNode,
-  id: NodeId,
-): Promise<readonly ReplicaProblem[]> {
-  const down = member?.view.down.map((node) => node.id) ?? [];
-  const { replica, members } = metadata;
-  const downVoters = down.filter((node) => members?.voters.some((voter) => voter.node === node) ?? true);
-  // An observer of the metadata log has no vote by design.
-  const isObserver = replica.quorumProblem === "no_voter" && replica.failure === null;
-  return [
-    ...isObserver ? [] : describeReplicaProblem(replica, id, downVoters),
-    ...[...topics.values()].flatMap((topic) => describeProblems(topic, id, down)),
-  ];
+async function requestReport(node: BrokerNode, id: NodeId): Promise<NodeReport> {
+  const { router } = node;
+  const timeoutMs = LIMITS.statusRequestMsMax;
+  try {
+    return await router.call(id, CLUSTER_RPCS.reportNode, [], LIMITS.statusCatchUpMsMax + timeoutMs).result;
+  } catch (thrown) {
+    if (!(thrown instanceof SentinelError && thrown.code === "unsupported_version")) throw thrown;
+  }
+  return await reportLegacyNode(node, id, {
+    problems: () => router.call(id, CLUSTER_RPCS.replicaProblems, [id], timeoutMs).result,
+    partitions: (topics) => router.call(id, TOPIC_RPCS.localPartitionStates, [topics], timeoutMs).result,
+  });
 }
