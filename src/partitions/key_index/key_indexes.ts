@@ -162,6 +162,8 @@ export class KeyIndexes implements KeysApi {
     try {
       if (task.isWaiting && waitMs > 0) onWait?.(() => task.cancel());
       const found = await task.run();
+      // A leader that has been replaced without noticing lacks the newest records.
+      await replica.confirmLeadership?.();
       this.#options.counters.keyLookups += 1;
       if (found.record !== null) this.#options.counters.keyLookupsFound += 1;
       return { topicId: topic.entry.topicId, partition, ...found };

@@ -1,11 +1,8 @@
-/**
- * Known bug: a key lookup does not confirm leadership with a quorum. A leader that is partitioned from its peers but
- * still reachable by clients returns stale values, although docs/http-api.md promises that a lookup finds every
- * acknowledged record.
- */
+/** Verifies that a key lookup finds every acknowledged record, even on a leader that has been replaced. */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
-import { type OperatedNode, OperatorFixture } from "../cluster/operator_fixture.ts";
+import { bySize } from "../test_size.ts";
+import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
 
 const key = Uint8Array.of(1);
 
@@ -16,9 +13,9 @@ function put({ broker }: OperatedNode, value: number) {
 
 const get = ({ broker }: OperatedNode) => broker.keys.lookUp({ topic: "users", key, partition: 0, waitMs: 1_000 });
 
-test("key lookup on a partitioned leader does not return an overwritten value", { todo: true }, async () => {
+test("key lookup on a partitioned leader does not return an overwritten value", async () => {
   const staleSeeds: number[] = [];
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= bySize(3, 20, 100); seed++) {
     const world = new OperatorFixture(seed);
     const nodes = Object.values(await world.bootstrap("a,b,c")).slice(1);
     await world.done(nodes[0]!.broker.routed.createTopic("users", { config: { "cleanup.policy": "compact" } }));
@@ -39,5 +36,5 @@ test("key lookup on a partitioned leader does not return an overwritten value", 
     const result = await world.done(get(oldLeader)).catch(() => null);
     if (result?.record?.value?.[0] === 1) staleSeeds.push(seed);
   }
-  deepEqual(staleSeeds, [], `seeds with a stale value, out of 20: ${staleSeeds}`);
+  deepEqual(staleSeeds, [], `seeds with a stale value: ${staleSeeds}`);
 });
