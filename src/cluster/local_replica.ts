@@ -277,10 +277,14 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   /**
-   * Runs on the leader only; followers adopt its log start offset. Tiered segments are kept until they are uploaded.
+   * Every replica expires its idle producers. Only the leader deletes segments; followers adopt its log start offset.
+   * Tiered segments are kept until they are uploaded.
    */
   applyRetention(nowMs: TimestampMs): Promise<number> {
-    if (!this.isLeader) return Promise.resolve(0);
+    if (!this.isLeader) {
+      this.#log.producers.expire(this.#clock.monotonicMs());
+      return Promise.resolve(0);
+    }
     this.remote?.scheduleRetention();
     const wasTiered = this.#settings.bucket !== undefined;
     return this.#log.applyRetention(nowMs, (offset) => {
