@@ -562,6 +562,10 @@ export const LIMITS = {
   /** In-flight appends per follower, by size and by count. Above the limit, the follower gets only heartbeats. */
   raftWindowBytesMax: 4 * MIB,
   raftWindowAppendsMax: 256,
+  /** Appends per peer that are being read from disk or wait for its connection. Enough to keep a disk busy. */
+  raftCatchUpReadsMax: 8,
+  /** Raft: the delay between snapshots for a follower that does not install them doubles up to this value. */
+  raftSnapshotRetryMsMax: 4_000,
   /**
    * Raft: repair requests, one per heartbeat, that a suspect replica sends before it concludes that the leader runs an
    * older version and forces an election. High enough that message loss does not reach it.

@@ -3,6 +3,7 @@
  * persists its vote before sending any message that depends on it, and replicates the log to its followers.
  */
 import { AssertionError } from "../base/assert.ts";
+import { Semaphore } from "../base/async.ts";
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -55,6 +56,8 @@ export interface RaftDriverOptions {
 /** Options shared by all group members on this node. */
 interface MemberOptions extends RaftDriverOptions {
   readonly outbox: RaftOutbox;
+  /** By peer: limits the disk reads of all groups for followers on that node. */
+  readonly catchUpReads: Map<NodeId, Semaphore>;
 }
 
 export class RaftDriver {
@@ -66,7 +69,7 @@ export class RaftDriver {
   #commitsStoredMs = 0;
 
   constructor(options: RaftDriverOptions) {
-    this.#options = { ...options, outbox: new RaftOutbox(options.peers) };
+    this.#options = { ...options, outbox: new RaftOutbox(options.peers), catchUpReads: new Map() };
   }
 
   /**
@@ -197,7 +200,7 @@ class GroupMember implements CommitPolicy {
   /** The end of the newest committed voter set that was given to the vote store. */
   #storedVotersOffset: Offset = 0;
   #isStoringVoters = false;
-  /** Followers for which a disk read is in flight. */
+  /** Followers for which a disk read is queued or in flight. */
   readonly #reading = new Set<NodeId>();
   #isReplicationScheduled = false;
   /** `tick` returns early until this time. With thousands of groups, even its checks are expensive. */
@@ -722,26 +725,46 @@ class GroupMember implements CommitPolicy {
       const range = this.#group.nextAppend(follower);
       if (range === null) return;
       if (!peers.hasCapacity(follower.node)) return void (this.#blockedFollower = follower.node);
-      const from = Math.max(range.from, this.#log.startOffset);
-      const read = this.#log.read(from, { maxBytes: range.maxBytes, upTo: range.upTo });
-      if (!Array.isArray(read)) return void this.#sendLater(range, read);
-      if (!this.#sendBatches(range, read)) return;
+      const batches = this.#log.readFromMemory(Math.max(range.from, this.#log.startOffset), range);
+      if (batches === null) return void this.#catchUp(follower);
+      if (!this.#sendBatches(range, batches)) return;
     }
   }
 
-  /** Sends the batches when the disk read completes, then continues replicating. */
-  async #sendLater(range: AppendRange, read: Promise<RecordBatch[]>): Promise<void> {
-    const { to } = range;
-    this.#reading.add(to.node);
-    let batches: readonly RecordBatch[] | null = null;
+  /**
+   * Sends one append from disk, then continues replicating. A node that returns is behind in many groups at once, so
+   * they take turns. A read keeps its permit until its batches are sent, which bounds the memory.
+   */
+  async #catchUp(follower: ReplicaId): Promise<void> {
+    const { catchUpReads, peers } = this.#options;
+    const { node } = follower;
+    if (!catchUpReads.has(node)) catchUpReads.set(node, new Semaphore(LIMITS.raftCatchUpReadsMax));
+    this.#reading.add(node);
+    await catchUpReads.get(node)!.run(async () => {
+      const range = this.#isClosed || !peers.hasCapacity(node) ? null : this.#group.nextAppend(follower);
+      const shouldContinue = range === null || await this.#sendFromDisk(range);
+      this.#reading.delete(node);
+      // Otherwise the next heartbeat retries.
+      if (shouldContinue) this.#apply(() => {});
+    });
+  }
+
+  /** Reads the range and sends it as soon as the connection has capacity. Returns false if either step fails. */
+  async #sendFromDisk(range: AppendRange): Promise<boolean> {
+    const { peers, clock } = this.#options;
+    let batches: RecordBatch[];
     try {
-      batches = await read;
+      batches = await this.#log.read(Math.max(range.from, this.#log.startOffset), range);
     } catch {
-      // The log reports its own read errors.
+      return false; // The log reports its own read errors.
     }
-    this.#reading.delete(to.node);
-    // After a failed read, the next heartbeat retries.
-    if (batches !== null) this.#apply(() => void this.#sendBatches(range, batches));
+    const untilMs = clock.monotonicMs() + LIMITS.peerIdleMsMax;
+    while (!peers.hasCapacity(range.to.node)) {
+      if (this.#isClosed || clock.monotonicMs() >= untilMs) return false;
+      await new Promise<void>((resolve) => void clock.after(LIMITS.raftTickMs, resolve));
+    }
+    this.#apply(() => void this.#sendBatches(range, batches));
+    return true;
   }
 
   #sendBatches(range: AppendRange, batches: readonly RecordBatch[]): boolean {

@@ -56,6 +56,8 @@ export class Progress {
   /** Unacknowledged appends, oldest first. */
   #inflight: { readonly endOffset: Offset; readonly sizeBytes: number }[] = [];
   #inflightBytes = 0;
+  /** The last snapshot, until the follower has reached its offset. */
+  #snapshot: { readonly startOffset: Offset; readonly sentMs: number; readonly backoffMs: number } | null = null;
 
   constructor(replica: ReplicaId, nextOffset: Offset, nowMs: number) {
     this.replica = replica;
@@ -100,6 +102,19 @@ export class Progress {
     this.#inflightBytes += sizeBytes;
   }
 
+  /**
+   * Returns whether a snapshot should be sent now, and records it if so. Building one costs as much as the log has
+   * producers, so an unreachable follower gets none, and retries back off.
+   */
+  tryBeginSnapshot(startOffset: Offset, nowMs: number): boolean {
+    const last = this.#snapshot;
+    if (nowMs - this.lastReplyMs >= LIMITS.raftElectionMs) return false;
+    if (last !== null && nowMs - last.sentMs < last.backoffMs) return false;
+    const backoffMs = Math.min(2 * (last?.backoffMs ?? LIMITS.raftTickMs), LIMITS.raftSnapshotRetryMsMax);
+    this.#snapshot = { startOffset, sentMs: nowMs, backoffMs };
+    return true;
+  }
+
   /** Whether a reply refers to the appends now in flight, and not to those before the latest probe. */
   isCurrent(reply: AppendReply): boolean {
     return reply.round >= this.#probeRound;
@@ -108,6 +123,7 @@ export class Progress {
   /** Records that the follower accepted an append and is durable up to `matchOffset`. */
   matched(matchOffset: Offset): void {
     this.#isProbing = false;
+    if (matchOffset >= (this.#snapshot?.startOffset ?? Infinity)) this.#snapshot = null;
     this.matchOffset = Math.max(this.matchOffset, matchOffset);
     this.nextOffset = Math.max(this.nextOffset, this.matchOffset);
     while (this.#inflight.length > 0 && this.#inflight[0]!.endOffset <= this.matchOffset) {

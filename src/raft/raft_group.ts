@@ -678,11 +678,16 @@ export class RaftGroup {
     this.#finishTransfer();
   }
 
-  /** A heartbeat also probes `nextOffset`, so the reply reveals lost appends. */
-  #sendHeartbeat(follower: Progress): void {
+  /**
+   * A heartbeat also probes `nextOffset`, so the reply reveals lost appends. A follower whose snapshot is not due is
+   * probed at the log start offset, except in response to a rejection, which would then repeat without a pause.
+   */
+  #sendHeartbeat(follower: Progress, isResponse = false): void {
     const { startOffset } = this.#log;
-    if (follower.nextOffset >= startOffset && follower.resetAtEnd === null) {
-      return this.#send(follower.replica, this.#entriesFor(follower, []));
+    const needsSnapshot = follower.nextOffset < startOffset || follower.resetAtEnd !== null;
+    if (!needsSnapshot || !follower.tryBeginSnapshot(startOffset, this.#nowMs)) {
+      if (!needsSnapshot || !isResponse) this.#send(follower.replica, this.#entriesFor(follower, []));
+      return;
     }
     this.#send(follower.replica, {
       kind: "InstallSnapshot",
@@ -696,14 +701,15 @@ export class RaftGroup {
   #entriesFor({ replica, nextOffset, hasReplied }: Progress, batches: readonly LogBatch[]): AppendEntries {
     const { committedOffset, trimsTo } = this.#log;
     const { minMatchOffset } = this;
+    const prevOffset = Math.max(nextOffset, this.#log.startOffset);
     this.#highestMinMatchOffset = Math.max(this.#highestMinMatchOffset, minMatchOffset);
     // Lets a voter detect that it was restored from an old copy, even if its last contact was with an earlier leader.
     const isFirstContact = !hasReplied && this.#isVoter(replica);
     return {
       kind: "AppendEntries",
       epoch: this.#epoch,
-      prevOffset: nextOffset,
-      prevEpoch: this.#log.epochBefore(nextOffset),
+      prevOffset,
+      prevEpoch: this.#log.epochBefore(prevOffset),
       batches,
       commitOffset: committedOffset,
       startOffset: trimsTo,
@@ -751,7 +757,7 @@ export class RaftGroup {
       const commonOffset = end === null ? 0 : Math.min(endOffset, end.endOffset);
       follower.rewind(commonOffset);
       follower.probe(commonOffset, ++this.#round);
-      return this.#sendHeartbeat(follower);
+      return this.#sendHeartbeat(follower, true);
     }
     assert(
       reply.matchOffset <= this.#log.endOffset || this.#log.health === "failed",

@@ -593,12 +593,17 @@ export class PartitionLog implements OpenLog {
    * corruption.
    */
   read(from: Offset, options: ReadOptions): RecordBatch[] | Promise<RecordBatch[]> {
+    return this.readFromMemory(from, options) ?? this.#readStored(from, options);
+  }
+
+  /** Like `read`, but returns null if the batches would have to be read from disk. */
+  readFromMemory(from: Offset, options: ReadOptions): RecordBatch[] | null {
     this.#assertReadable(from);
     const { maxBytes } = options;
     const upTo = Math.min(options.upTo, this.#endOffset);
     if (from >= upTo) return [];
     return this.tailCache.read(from, maxBytes, upTo) ??
-      (from >= this.#writtenOffset ? this.#readQueue(from, maxBytes, upTo) : this.#readStored(from, options));
+      (from >= this.#writtenOffset ? this.#readQueue(from, maxBytes, upTo) : null);
   }
 
   /** The owner may have committed batches that are not yet written on this node. */
