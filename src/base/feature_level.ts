@@ -16,6 +16,8 @@ export const FEATURE_LEVEL_MAX = 1;
 export const FEATURES = {
   dynamicBrokerConfigs: 1,
   largeMessageLimit: 1,
+  metadataObservers: 1,
+  nodeReplacement: 1,
   racks: 1,
 } as const satisfies Record<string, number>;
 

@@ -605,8 +605,15 @@ export const LIMITS = {
   /** A log line or status reason names this many partitions and counts the rest, so that it stays readable. */
   listedPartitionsMax: 5,
 
-  /** Initial voters of a cluster. Each votes on every metadata change. */
-  initialVotersMax: 9,
+  /** Nodes of a cluster. Every node keeps four connections with every other node. */
+  clusterNodesMax: 100,
+  /**
+   * Voters of a Raft group, and therefore replicas of a partition. A row of `node-state` has room for one more, which a
+   * reassignment needs. Below feature level 1 every node votes on the metadata log, so this also limits the nodes.
+   */
+  votersMax: 9,
+  /** Voters of the metadata log. Five tolerate two failures, and more would slow down every metadata change. */
+  metadataVotersMax: 5,
   /** Unsent bytes per peer connection. Above the limit, nothing more is read for that peer. One frame may exceed it. */
   peerUnsentBytesMax: 32 * MIB,
   /** Size of one write to a peer, so that buffer space is freed in small steps. */

@@ -45,7 +45,7 @@ function validateNodeList(value: string, addresses: readonly (Address | null)[])
   const portMax = 65_535 - PEER_PORT_OFFSET;
   const wrong = addresses.findIndex((address) => address === null || address.port < 1 || address.port > portMax);
   if (wrong >= 0) return `${value.split(",")[wrong]} is not host:port with a port from 1 to ${portMax}`;
-  if (addresses.length > LIMITS.initialVotersMax) return `at most ${LIMITS.initialVotersMax} nodes can be listed`;
+  if (addresses.length > LIMITS.clusterNodesMax) return `at most ${LIMITS.clusterNodesMax} nodes can be listed`;
   const names = addresses.map((address) => formatAddress(address!));
   const duplicate = names.find((name, place) => names.indexOf(name) !== place);
   return duplicate === undefined ? null : `${duplicate} is listed twice`;
@@ -234,6 +234,18 @@ export const SETTINGS = z.object({
   rack: flag(text().regex(RACK_NAME, { error: RACK_NAME_ERROR }).optional(), {
     valueName: "NAME",
     help: "Rack or availability zone of this node. Replicas and metadata voters are spread over the racks",
+  }),
+  autoReplace: flag(trueOrFalse().default(true), {
+    valueName: "true|false",
+    help: "Let an empty node replace the dead node whose address it has. Use the same value on every node",
+  }),
+  replaceNodeAfterMs: flag(integer(0, INT32_MAX).default(300_000), {
+    valueName: "MS",
+    help: "How long a node must be down before an empty node at its address replaces it",
+  }),
+  replaceVoterAfterMs: flag(integer(0, INT32_MAX).default(60_000), {
+    valueName: "MS",
+    help: "How long a voter of the metadata log must be down before an observer takes over its vote",
   }),
   featureLevelMax: flag(integer(0, FEATURE_LEVEL_MAX).default(FEATURE_LEVEL_MAX), {
     valueName: "LEVEL",

@@ -155,7 +155,8 @@ export class BrokerNode {
       finish: (...args) => router.run(CLUSTER_RPCS.completeReassignments, args),
     });
     const reassign: BrokerApi["placement"]["reassign"] = (...args) => router.run(PLACEMENT_OPERATIONS.reassign, args);
-    this.nodeController = member && nodes && new NodeController({ topics, nodes, member, metadata, clock, reassign });
+    this.nodeController = member && nodes &&
+      new NodeController({ topics, nodes, member, metadata, clock, settings, log: hooks.log, reassign });
     const peers = member?.peers ?? null;
     this.forwarder = new Forwarder({ node: id, peers, view, metadata, clock, methods: rpcMethods(this) });
     this.controllerClient = new ControllerClient({ router, forwarder: this.forwarder, metadata });
@@ -324,7 +325,7 @@ export class BrokerNode {
   /** If this node is the controller, updates the voters of the metadata log and creates the internal topics. */
   #onControllerChange(): void {
     if (this.metadata.controller !== this.id) return;
-    this.nodeRegistry?.reconcileVoters().catch(() => {});
+    this.nodeController?.resetVoters();
     const { offsetsTopicPartitions: partitions } = this.settings;
     const created = [
       this.topics.getOrCreate(OFFSETS_TOPIC, { partitions, config: OFFSETS_TOPIC_CONFIG }),

@@ -408,7 +408,9 @@ export class PartitionStore {
     // The log itself names the current replicas.
     const key = { ...METADATA_KEY, nodes: member === null ? null : [] };
     const location = this.#locate(key);
-    const initialVoters = member?.initialVoters.map(({ id }) => id) ?? [node];
+    const founders = member?.initialVoters.map(({ id }) => id) ?? [node];
+    // Founders must agree on the first voter set, and older versions make all of up to `votersMax` founders voters.
+    const initialVoters = founders.length > LIMITS.votersMax ? founders.slice(0, LIMITS.metadataVotersMax) : founders;
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
     if (isNew) {
       await removeRecursively(disk, location.directory);

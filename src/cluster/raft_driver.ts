@@ -408,6 +408,11 @@ class GroupMember implements CommitPolicy {
     }
     const stateOf = (replica: ReplicaId): Progress | undefined =>
       group.followers.find((follower) => isSameReplica(follower.replica, replica));
+    const downBeforeMs = nowMs - LIMITS.raftElectionMs;
+    // A voter is removed before its successor is added only if it is down, so wait until each has replied or timed out.
+    const isUndecided = voters.map((voter) => stateOf(voter)?.lastReplyMs ?? Infinity)
+      .some((replyMs) => replyMs > downBeforeMs && replyMs <= this.#assignedMs);
+    if (isUndecided && wanted.some((replica) => !isIn(voters, replica))) return;
     const next = nextVoterSet({
       me: this.#me,
       voters,
@@ -416,7 +421,7 @@ class GroupMember implements CommitPolicy {
       isDown: (replica) =>
         !isSameReplica(group.replacementOn(replica.node) ?? replica, replica) ||
         stateOf(replica)?.hasReplied === false ||
-        (stateOf(replica)?.lastReplyMs ?? Infinity) <= Math.max(nowMs - LIMITS.raftElectionMs, this.#assignedMs),
+        (stateOf(replica)?.lastReplyMs ?? Infinity) <= Math.max(downBeforeMs, this.#assignedMs),
     });
     if (next === null) return;
     // A leader that is being removed transfers leadership first, so that every pending append gets a definite result.

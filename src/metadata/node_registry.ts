@@ -1,6 +1,6 @@
 /**
  * The cluster's nodes according to the metadata log: the initial voters, adjusted for nodes that have joined or left
- * since. Every node is a voter of the metadata log, except for leaving nodes and the second node of a two-node cluster.
+ * since. `NodeController` decides which of them vote on the metadata log.
  */
 import { formatAddress, parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -29,6 +29,8 @@ export interface NodeRegistration {
 }
 
 export class NodeRegistry {
+  /** Called after the set of nodes has changed. Must not throw. */
+  onChange: () => void = () => {};
   readonly racks: NodeRacks;
   readonly #options: NodeRegistryOptions;
   readonly #nodes: Map<NodeId, InitialVoter>;
@@ -118,30 +120,14 @@ export class NodeRegistry {
     ];
   }
 
-  /** Called after records were applied. Updates the peer connections and the voters if the set of nodes has changed. */
+  /** Called after records were applied. Updates the peer connections if the set of nodes has changed. */
   follow(): void {
     // The snapshot of a standalone broker has no node records.
     this.#isResetPending = false;
     if (!this.#isChanged) return;
     this.#isChanged = false;
     this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#removed]);
-    this.reconcileVoters().catch(() => {});
-  }
-
-  /**
-   * On the controller, waits for the metadata to be current and then updates the voters of the metadata log to match
-   * it.
-   */
-  async reconcileVoters(): Promise<void> {
-    const { metadata, member } = this.#options;
-    // The view from before this node became leader may be stale.
-    metadata.setMembers([]);
-    await metadata.whenCurrent();
-    const { nodes: remaining, node: self, view } = member;
-    // With two voters, the loss of either would lose the quorum, so use only one.
-    const soleVoter = remaining.includes(self) ? self : remaining.find((id) => view.isUp(id)) ?? remaining[0]!;
-    const voters = remaining.length === 2 ? [soleVoter] : remaining;
-    metadata.setMembers(voters, this.ids.filter((id) => !voters.includes(id)));
+    this.onChange();
   }
 
   /**
@@ -186,16 +172,19 @@ export class NodeRegistry {
       const known = [...this.#nodes.values()].find((node) => node.directoryId === directoryId);
       const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#removed);
       if (known === undefined) {
-        if (this.#nodes.size >= LIMITS.initialVotersMax) {
-          const detail = `The cluster has ${this.#nodes.size} nodes, which is the limit: ${
-            formatAddress(address)
-          } cannot join`;
-          throw new SentinelError("overloaded", detail);
-        }
+        this.#assertRoomFor(formatAddress(address));
         await metadata.append([nodeRecord({ id: nodeId, address, directoryId })]);
       }
       return { nodeId, nodes: [...this.#nodes.values()] };
     });
+  }
+
+  #assertRoomFor(address: string): void {
+    const { size } = this.#nodes;
+    if (size >= LIMITS.votersMax) this.requireFeature("metadataObservers", `add ${address} to ${size} nodes`);
+    if (size < LIMITS.clusterNodesMax) return;
+    const detail = `The cluster has ${size} nodes, which is the limit. Remove a node so that ${address} can join`;
+    throw new SentinelError("overloaded", detail);
   }
 }
 

@@ -277,6 +277,8 @@ export class RaftGroup {
    */
   #becomePreCandidate(): void {
     this.#resetElectionTimer();
+    // An observer does not campaign, but it must not keep reporting a leader that has gone silent.
+    if (!this.#isVoter(this.#me)) this.#leader = null;
     if (!this.#mayCampaign) return;
     this.#role = "prospective";
     this.#leader = null;

@@ -135,7 +135,10 @@ test("serve rejects unknown flags and invalid values with exit code 2", async ()
     [["--grpc-port", "50051"], "unknown flag --grpc-port"],
     [["--cluster", "h1,h2:0"], "--cluster: h2:0 is not host:port with a port from 1 to 65533"],
     [["--cluster", "h1,h2:9093,h1:9092"], "--cluster: h1:9092 is listed twice"],
-    [["--cluster", "a,b,c,d,e,f,g,h,i,j"], "--cluster: at most 9 nodes can be listed"],
+    [
+      ["--cluster", Array.from({ length: 101 }, (_, at) => `n${at}`).join()],
+      "--cluster: at most 100 nodes can be listed",
+    ],
     [
       ["--cluster", "localhost,h2"],
       "--cluster: localhost is a loopback address, but other nodes are remote. Use a name that all nodes can reach",

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { produce, values } from "../broker/broker_fixture.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
-test("a joining node learns the existing topics, hosts partitions and votes on the metadata log", async () => {
+test("a joining node learns the existing topics, hosts partitions and follows a new controller", async () => {
   await using cluster = await TestCluster.start(3);
   await cluster.controller.createTopic("before");
   const node = await cluster.joinNode();

@@ -30,7 +30,8 @@ export class OperatorFixture extends PeerWorld {
       const cluster = list === null
         ? null
         : await joinCluster(node.platform, { ...settings, cluster: addressesOf(list) }, hooks);
-      node.broker = (await Broker.open(node.platform, settings, cluster === null ? {} : { cluster })).broker;
+      node.broker =
+        (await Broker.open(node.platform, settings, cluster === null ? {} : { cluster, log: hooks.log })).broker;
       node.broker.setEndpoints({
         id: cluster?.directory.nodeId ?? settings.nodeId,
         host: name,

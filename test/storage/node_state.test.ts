@@ -19,7 +19,7 @@ const open = (disk: FaultyDisk, isNew = false, directoryId = "one"): Promise<Nod
 /** Builds a row of maximum size: one voter more than the limit, as during a replica replacement. */
 function row(partition: number, epoch = 0): ReplicaRow {
   const voters = Array.from(
-    { length: LIMITS.initialVotersMax + 1 },
+    { length: LIMITS.votersMax + 1 },
     (_, node) => ({ node, incarnation: 2 ** 52 + node }),
   );
   const group = `AAAAAAAAAAAAAAAAAAAAFQ-${partition}`;

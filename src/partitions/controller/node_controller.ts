@@ -1,11 +1,12 @@
 /**
- * Manages cluster membership. Every node tracks which of its peers are reachable. The controller also assigns replicas
- * to nodes that have joined and moves replicas off nodes that are leaving. It decides from the metadata alone, so a new
- * controller continues where the previous one stopped.
+ * Manages cluster membership. Every node tracks which of its peers are reachable. The controller also chooses the
+ * voters of the metadata log, assigns replicas to nodes that have joined, and moves replicas off nodes that are leaving.
+ * It keeps no state besides the metadata, so a new controller continues where the previous one stopped.
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { Settings } from "../../base/settings.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
 import type { MetadataLog } from "../../metadata/metadata_log.ts";
 import type { ReassignmentRequest } from "../../metadata/topic_table.ts";
@@ -20,6 +21,7 @@ import {
   requiredReassignments,
   validateNodeRemoval,
 } from "./reassignment_planner.ts";
+import { chooseVoters, type VoterCandidate } from "./voter_selection.ts";
 
 export interface NodeControllerOptions {
   readonly topics: { values(): Iterable<Topic> };
@@ -27,6 +29,8 @@ export interface NodeControllerOptions {
   readonly member: ClusterMember;
   readonly metadata: MetadataLog;
   readonly clock: Clock;
+  readonly settings: Pick<Settings, "autoReplace" | "replaceNodeAfterMs" | "replaceVoterAfterMs" | "featureLevelMax">;
+  readonly log?: ((level: "info" | "warn", message: string) => void) | undefined;
   /** See `PLACEMENT_OPERATIONS.reassign`. */
   readonly reassign: (topic: string, wanted: readonly ReassignmentRequest[]) => Promise<void>;
 }
@@ -36,6 +40,8 @@ export class NodeController {
   /** The time at which each node was last seen up, or first became known if it has never been up. */
   readonly #lastSeenMs = new Map<NodeId, number>();
   #controllerSeenMs: number;
+  /** The committed voters of the metadata log at the last check. */
+  #voters = "";
   #isReconciling = false;
   #cancel: Cancel = () => {};
 
@@ -45,14 +51,68 @@ export class NodeController {
   }
 
   start(): void {
-    const { clock, metadata, member } = this.#options;
-    this.checkLiveness();
-    if (metadata.controller === member.node && !this.#isReconciling) void this.#reconcile();
-    this.#cancel = clock.after(LIMITS.membershipCheckMs, () => this.start());
+    const { nodes, member } = this.#options;
+    nodes.onChange = () => this.resetVoters();
+    member.view.onChange.add(this.#raiseFeatureLevel);
+    this.#tick();
   }
 
   stop(): void {
+    this.#options.member.view.onChange.delete(this.#raiseFeatureLevel);
     this.#cancel();
+  }
+
+  #tick(): void {
+    const { clock, metadata, member } = this.#options;
+    this.checkLiveness();
+    this.#logVoters();
+    if (metadata.controller === member.node && !this.#isReconciling) void this.#reconcile();
+    this.#cancel = clock.after(LIMITS.membershipCheckMs, () => this.#tick());
+  }
+
+  /** Does not wait for the next round: if a node of a new cluster died before then, it would hold the level back. */
+  readonly #raiseFeatureLevel = (): void => {
+    const { nodes, metadata, member, settings } = this.#options;
+    if (metadata.controller !== member.node || member.featureLevel >= settings.featureLevelMax) return;
+    nodes.raiseFeatureLevel().catch(ignoreExpected);
+  };
+
+  /** Discards the target voters, which may be stale. The controller chooses them again once its metadata is current. */
+  resetVoters(): void {
+    this.#options.metadata.setMembers([]);
+    this.#reconcileVoters().catch(ignoreExpected);
+  }
+
+  async #reconcileVoters(): Promise<void> {
+    const { metadata, nodes } = this.#options;
+    await metadata.whenCurrent();
+    const voters = this.#targetVoters();
+    metadata.setMembers(voters, nodes.ids.filter((id) => !voters.includes(id)));
+  }
+
+  #targetVoters(): readonly NodeId[] {
+    const { metadata, member, settings } = this.#options;
+    const { length } = member.nodes;
+    // An older controller makes every node a voter, and would undo any other choice.
+    if (!member.isEnabled("metadataObservers") && length > 2 && length <= LIMITS.votersMax) return member.nodes;
+    const candidates = this.checkLiveness().nodes.filter(({ id }) => member.nodes.includes(id)).map((
+      { id, downMs },
+    ): VoterCandidate => ({
+      id,
+      state: downMs === null ? "up" : downMs < settings.replaceVoterAfterMs ? "down" : "dead",
+      rack: member.rackOf(id),
+    }));
+    const voters = metadata.members?.voters.map(({ node }) => node) ?? [];
+    return chooseVoters({ candidates, voters, controller: member.node });
+  }
+
+  #logVoters(): void {
+    const { metadata: { members }, log } = this.#options;
+    if (members?.isCommitted !== true) return;
+    const before = this.#voters;
+    this.#voters = members.voters.map(({ node }) => node).sort((one, other) => one - other).join(", ");
+    if (before === "" || before === this.#voters) return;
+    log?.("info", `The voters of the metadata log changed from nodes ${before} to nodes ${this.#voters}`);
   }
 
   /** Updates and returns the liveness of every node, as seen from this one. */
@@ -104,13 +164,13 @@ export class NodeController {
     this.#isReconciling = true;
     try {
       await nodes.raiseFeatureLevel();
+      await this.#reconcileVoters();
       await nodes.racks.store(nodes.ids);
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));
       await this.#startReassignments(internalRackReassignments(this.#layout));
     } catch (thrown) {
-      // A leader changed or a topic was deleted. The next round works from the new state.
-      if (!(thrown instanceof SentinelError)) throw thrown;
+      ignoreExpected(thrown);
     }
     this.#isReconciling = false;
   }
@@ -132,4 +192,9 @@ export class NodeController {
       await this.#options.reassign(topic, topicMoves.map(({ partition, nodes }) => [partition, nodes]));
     }
   }
+}
+
+/** Ignores errors such as a leader change or a deleted topic. The next round works from the new state. */
+function ignoreExpected(thrown: unknown): void {
+  if (!(thrown instanceof SentinelError)) throw thrown;
 }

@@ -2,7 +2,7 @@
 import { type NodeId, partitionName } from "../../base/ids.ts";
 import { balanceReplicas, loadsOf, refillReplicas, spreadOverRacks } from "../../cluster/replica_placement.ts";
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
-import { safeReplicas } from "../../metadata/replication_factor.ts";
+import { quorumSize } from "../../metadata/replication_factor.ts";
 import type { Topic } from "../topic_registry.ts";
 import type { OngoingReassignment } from "../../metadata/cluster_status.ts";
 
@@ -25,13 +25,14 @@ export function isMovable({ settings }: Topic): boolean {
  * replication factor, and those that drain leaving nodes. Partitions without a leader are skipped until they have one.
  */
 export function requiredReassignments({ topics, staying, isUp, rackOf }: Layout): OngoingReassignment[] {
+  const live = staying.filter(isUp).length;
   const due = topics.filter(isMovable).flatMap(
     ({ entry: { name: topic, assignment, growsTo = 0 }, replicas: localReplicas }) => {
       const isInternal = isInternalTopic(topic);
-      const replicasMin = isInternal
-        ? safeReplicas(staying.length)
-        : Math.min(growsTo, staying.length === 2 ? 1 : staying.length);
       return assignment!.flatMap((nodes, partition) => {
+        const replicasMin = isInternal
+          ? quorumSize(nodes.length, live, staying.length)
+          : Math.min(growsTo, staying.length === 2 ? 1 : staying.length);
         const isSatisfied = nodes.length >= replicasMin && nodes.every((node) => staying.includes(node));
         if (isSatisfied || localReplicas[partition]!.leader === null) return [];
         return [{ topic, partition, nodes, replicas: isInternal ? replicasMin : Math.max(replicasMin, nodes.length) }];

@@ -17,7 +17,12 @@ import {
   withRemoteStorage,
   withUnchangedEngine,
 } from "../../metadata/topic_config.ts";
-import { assertReplicable, REPLICAS_DEFAULT, replicationFactor } from "../../metadata/replication_factor.ts";
+import {
+  assertReplicable,
+  assertReplicaCount,
+  REPLICAS_DEFAULT,
+  replicationFactor,
+} from "../../metadata/replication_factor.ts";
 import { assertTopicName, collisionName } from "../../metadata/topic_name.ts";
 import type { PartitionReassignment, ReassignmentRequest, TopicEntry, TopicTable } from "../../metadata/topic_table.ts";
 import { replicaOf, type Topic } from "../topic_registry.ts";
@@ -150,6 +155,7 @@ export class TopicChangeValidator {
     const id = partitionName(entry.name, partition);
     if (nodes === null) throw new SentinelError("invalid_parameter", `${id} has no reassignment in progress`);
     if (entry.assignment === null || String(nodes) === String(current)) return null;
+    assertReplicaCount(nodes.length);
     // Only the leader can carry out a reassignment. A new partition elects one once a quorum of its replicas exists.
     if (leader === null) {
       throw new SentinelError("not_leader", `${id} cannot be reassigned because it currently has no leader`);

@@ -99,7 +99,7 @@ export const identityMessage = z.lazy(() =>
     founding: z.object({
       clusterId: id,
       founders: z.array(initialVoter, { error: expected("a list of nodes") })
-        .max(LIMITS.initialVotersMax, { error: `has more than ${LIMITS.initialVotersMax} entries` }),
+        .max(LIMITS.clusterNodesMax, { error: `has more than ${LIMITS.clusterNodesMax} entries` }),
     }).nullable(),
   })
 );
