@@ -35,6 +35,10 @@ export function denoTerminal(): Terminal {
         Deno.removeSignalListener("SIGTERM", terminated);
       };
     },
+    keepAlive() {
+      const timer = setInterval(() => {}, 60_000);
+      return () => clearInterval(timer);
+    },
     exitNow: (code) => Deno.exit(code),
   };
 }

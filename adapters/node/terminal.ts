@@ -38,6 +38,10 @@ export function nodeTerminal(): Terminal {
         process.off("SIGTERM", terminated);
       };
     },
+    keepAlive() {
+      const timer = setInterval(() => {}, 60_000);
+      return () => clearInterval(timer);
+    },
     exitNow: (code) => process.exit(code),
   };
 }

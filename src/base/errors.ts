@@ -59,7 +59,7 @@ export const ERRORS = {
   not_leader: define(503, 6, true, "This node is not the leader of the partition"),
   not_enough_replicas: define(503, 19, true, "Not enough in-sync replicas"),
   storage_error: define(503, 56, true, "The partition's storage is unavailable"),
-  shutting_down: define(503, 8, true, "The broker is not ready or is shutting down"),
+  shutting_down: define(503, 8, true, "The broker is shutting down"),
   timed_out: define(504, 7, true, "The request timed out"),
   unsupported_version: define(400, 35, false, "The version or message type is not supported"),
   out_of_order_sequence: define(409, 45, false, "Out-of-order producer sequence number"),
@@ -90,6 +90,7 @@ export const ERRORS = {
   unknown_user: define(404, 91, false, "The user does not exist"),
   invalid_credential: define(422, 93, false, "Invalid name, password or credential"),
   security_disabled: define(409, 54, false, "Authentication is not enabled on this broker"),
+  not_ready: define(503, 8, true, "The broker is not ready"),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;

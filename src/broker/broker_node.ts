@@ -43,6 +43,7 @@ import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
+import { SHUTTING_DOWN } from "./readiness.ts";
 
 /**
  * Creates, starts and stops the services of one broker. Operations receive it as their first argument. It enforces no
@@ -188,11 +189,15 @@ export class BrokerNode {
     return this.notReadyReasons.length === 0;
   }
 
-  /** What the node is waiting for, as sentences for an operator. Empty if the node is ready. */
+  /**
+   * What the node is waiting for, as sentences for an operator. Empty if the node is ready. The text before the first
+   * colon of each sentence is public; see `publicSummaryOf`.
+   */
   get notReadyReasons(): string[] {
+    // No request reaches a node before `start` has completed.
+    if (!this.#isServing) return [SHUTTING_DOWN];
     const reasons = this.#hasCaughtUp ? [] : this.#catchUpReasons();
     this.#hasCaughtUp = reasons.length === 0;
-    if (!this.#isServing) reasons.push("The broker is starting or shutting down");
     if (this.member !== null && this.metadata.failure !== null) {
       reasons.push(`The metadata log is offline: ${this.metadata.failure.message}`);
     }

@@ -1,13 +1,12 @@
 import { z } from "zod";
 import { formatAddress } from "../base/address.ts";
+import { PlatformError, SentinelError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import { settingsWith } from "../base/settings.ts";
 import { recoverUnsafely, type RecoveryPlan } from "../broker/unsafe_recovery.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { METADATA_TOPIC } from "../cluster/partition_store.ts";
 import { INTERNAL_TOPICS } from "../metadata/internal_topics.ts";
-import { REPLICAS_DEFAULT } from "../metadata/replication_factor.ts";
 import type { Cancel } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
@@ -17,6 +16,7 @@ import {
   type Command,
   type CommandContext,
   connectTo,
+  describeError,
   EXIT_DONE,
   EXIT_FAILED,
   fail,
@@ -24,13 +24,22 @@ import {
   type Subcommands,
   usageError,
 } from "./command.ts";
-import { flag, text, trueOrFalse } from "./flags.ts";
+import { flag, integer, text, trueOrFalse } from "./flags.ts";
 import { LineSplitter } from "./input.ts";
 import { type Output, writeTable } from "./output.ts";
 
 const clusterFlags = () =>
   z.object({
     ...clientFlags,
+    wait: flag(trueOrFalse().default(false), { help: "(status) Wait until any one node can be stopped safely" }),
+    timeoutMs: flag(integer(0, 2 ** 31 - 1).default(300_000), {
+      valueName: "MS",
+      help: "(status) Maximum time to wait with --wait",
+    }),
+    allowDowntime: flag(trueOrFalse().default(false), {
+      help: "(status) Accept that partitions with fewer than three replicas are unavailable while a node is stopped",
+    }),
+    json: flag(trueOrFalse().default(false), { help: "(status) Print the status as JSON" }),
     dryRun: flag(trueOrFalse().default(false), { help: "(balance) Print the reassignments without starting them" }),
     data: flag(text().min(1).default("./data"), {
       valueName: "DIR",
@@ -43,10 +52,12 @@ const clusterFlags = () =>
 
 type ClusterFlags = z.output<ReturnType<typeof clusterFlags>>;
 
+const STATUS_FLAGS = [...CONNECTION, "wait", "timeoutMs", "allowDowntime", "json"] as const;
+
 const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
   flags: {
-    "": CONNECTION,
-    status: CONNECTION,
+    "": STATUS_FLAGS,
+    status: STATUS_FLAGS,
     remove: CONNECTION,
     balance: [...CONNECTION, "dryRun"],
     recover: ["data", "unsafe"],
@@ -55,8 +66,8 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
 
 const HELP = `Inspect and manage a cluster.
 
-"status" exits with code 1 if a partition has no leader, or is under-replicated and would lose its
-quorum if one more node failed.
+"status" exits with code 0 only if every partition and the metadata log keep their quorum when any
+one node stops. Otherwise it prints the reasons and exits with code 1.
 
 "remove" and "balance" wait for their reassignments, which continue if you press Ctrl-C. A node can
 be removed while it is down. If several nodes are permanently lost, remove them in one command;
@@ -76,11 +87,14 @@ Commands:
   recover [NODE...]   Force a stopped node to continue without the lost nodes
 
 Examples:
+  sentinel cluster status --wait
   sentinel cluster remove 4 5
   sentinel cluster balance --dry-run
   sentinel cluster recover --data ./data --unsafe`;
 
 const POLL_INTERVAL_MS = 250;
+/** Each status request makes every leader send a round of heartbeats. */
+const STATUS_INTERVAL_MS = 1_000;
 
 /** Maximum rows per table in `cluster status`. Further rows are only counted. */
 const ROWS_MAX = 20;
@@ -135,7 +149,57 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
 }
 
 async function status(context: CommandContext, flags: ClusterFlags): Promise<number> {
-  return await withClient(context, flags, (client) => showStatus(context.output, client)) ? EXIT_DONE : EXIT_FAILED;
+  const { output, platform: { clock } } = context;
+  const deadlineMs = clock.monotonicMs() + (flags.wait ? flags.timeoutMs : 0);
+  for (let lastReason = "";;) {
+    let reason: string;
+    try {
+      const report = await withClient(context, flags, readStatus);
+      const { unsafeReasons, downtimeReasons } = report.status;
+      // Waiting does not add replicas, so it ends when only the downtime reasons remain.
+      if (unsafeReasons.length === 0 || clock.monotonicMs() >= deadlineMs) {
+        if (flags.json) output.line(JSON.stringify(statusDocument(report)));
+        else showStatus(output, report, flags.allowDowntime);
+        return unsafeReasons.length === 0 && (flags.allowDowntime || downtimeReasons.length === 0)
+          ? EXIT_DONE
+          : EXIT_FAILED;
+      }
+      reason = unsafeReasons[0]!;
+    } catch (thrown) {
+      // The node may be restarting.
+      const isTransient = thrown instanceof SentinelError
+        ? thrown.definition.retryable
+        : thrown instanceof PlatformError;
+      if (!isTransient || clock.monotonicMs() >= deadlineMs) throw thrown;
+      reason = describeError(thrown);
+    }
+    if (reason !== lastReason) await output.error(`Waiting: ${lastReason = reason}`);
+    const allowExit = context.terminal.keepAlive();
+    await new Promise<void>((resolve) => void clock.after(STATUS_INTERVAL_MS, resolve));
+    allowExit();
+  }
+}
+
+interface StatusReport {
+  readonly status: ClusterStatusReply;
+  readonly metadata: MetadataReply;
+  /** All topics, including internal ones. */
+  readonly topics: readonly TopicMetadata[];
+}
+
+async function readStatus(client: NativeClient): Promise<StatusReport> {
+  const status = await client.placement.status();
+  const metadata = await client.metadata();
+  return { status, metadata, topics: [...(await client.metadata([...INTERNAL_TOPICS])).topics, ...metadata.topics] };
+}
+
+/** The output of `--json`. Unlike the tables, its lists are complete. */
+function statusDocument({ status, metadata: { clusterId, controller, brokers, down }, topics }: StatusReport): object {
+  const nodes = status.nodes.map((node) => ({ ...[...brokers, ...down].find(({ id }) => id === node.id), ...node }));
+  const underReplicated = topics.flatMap(({ name: topic, partitions }) =>
+    partitions.filter(({ replicas, isr }) => isr.length < replicas.length).map((partition) => ({ topic, ...partition }))
+  );
+  return { clusterId, controller, ...status, nodes, underReplicated };
 }
 
 async function remove(context: CommandContext, flags: ClusterFlags, leaving: readonly NodeId[]): Promise<number> {
@@ -198,13 +262,9 @@ async function withClient<Result>(
   }
 }
 
-/** Prints `cluster status`. Returns false if the cluster is degraded so that one more node failure causes an outage. */
-async function showStatus(output: Output, client: NativeClient): Promise<boolean> {
-  const status = await client.placement.status();
-  const metadata = await client.metadata();
-  const topics = [...(await client.metadata([...INTERNAL_TOPICS])).topics, ...metadata.topics];
+function showStatus(output: Output, { status, metadata, topics }: StatusReport, allowsDowntime: boolean): void {
   showNodes(output, metadata, status);
-  const isSafe = showUnderReplicated(output, topics, status);
+  showUnderReplicated(output, topics);
   showList(
     output,
     "Replicas with problems",
@@ -212,14 +272,14 @@ async function showStatus(output: Output, client: NativeClient): Promise<boolean
     status.problems.map(({ topic, partition, node, detail }) => [topic, partition, node, detail]),
   );
   showMoves(output, "Reassignments in progress", status.moves);
-  if (status.nodes.length >= REPLICAS_DEFAULT) {
-    const few = topics.map(({ name, partitions }) =>
-      [name, Math.min(...partitions.map(({ replicas }) => replicas.length))] as const
-    )
-      .filter(([, replicas]) => replicas < REPLICAS_DEFAULT);
-    showList(output, "Topics with too few replicas to tolerate a node failure", ["TOPIC", "REPLICAS"], few);
+  const { isSafeToStop, unsafeReasons, downtimeReasons } = status;
+  if (isSafeToStop) return output.line("Any one node can be stopped safely");
+  const isAccepted = allowsDowntime && unsafeReasons.length === 0;
+  output.line(isAccepted ? "Any one node can be stopped, with downtime:" : "It is not safe to stop a node:");
+  for (const reason of [...unsafeReasons, ...downtimeReasons]) output.line(`  ${reason}`);
+  if (!allowsDowntime && downtimeReasons.length > 0) {
+    output.line("Use at least three nodes and three replicas, or accept the downtime with --allow-downtime");
   }
-  return isSafe && metadata.controller >= 0 && status.problems.every(({ topic }) => topic !== METADATA_TOPIC);
 }
 
 function showMoves(output: Output, title: string, moves: ClusterStatusReply["moves"]): void {
@@ -230,47 +290,30 @@ function showMoves(output: Output, title: string, moves: ClusterStatusReply["mov
 function showNodes(
   output: Output,
   { clusterId, controller, brokers, down }: MetadataReply,
-  { nodes, viewAgeMs }: ClusterStatusReply,
+  { nodes, voters, viewAgeMs }: ClusterStatusReply,
 ): void {
   const without = `no controller for ${formatAge(viewAgeMs)}: metadata cannot be changed and this status may be stale`;
   output.line(`Cluster ${clusterId}, ${controller < 0 || viewAgeMs > 0 ? without : `controller ${controller}`}`);
   const rows = [...brokers, ...down].sort((left, right) => left.id - right.id).map(({ id, http, ...address }) => {
     const { downMs, isLeaving } = nodes.find((node) => node.id === id) ?? {};
     const state = down.some((node) => node.id === id) ? `down for ${formatAge(downMs ?? 0)}` : "up";
-    return [String(id), formatAddress(address), http ?? "-", isLeaving === true ? `${state}, leaving` : state];
+    const role = voters.length === 0 ? "-" : voters.includes(id) ? "voter" : "observer";
+    return [String(id), formatAddress(address), http ?? "-", role, isLeaving === true ? `${state}, leaving` : state];
   });
-  writeTable(output, [["NODE", "ADDRESS", "HTTP", "STATE"], ...rows]);
+  writeTable(output, [["NODE", "ADDRESS", "HTTP", "METADATA", "STATE"], ...rows]);
 }
 
-function showUnderReplicated(
-  output: Output,
-  topics: readonly TopicMetadata[],
-  { problems, moves }: ClusterStatusReply,
-): boolean {
-  const withProblems = new Set(problems.map(({ topic, partition, node }) => `${topic} ${partition} ${node}`));
-  const before = new Map(moves.map(({ topic, partition, before }) => [`${topic} ${partition}`, before]));
-  const partitions = topics.flatMap(({ name: topic, partitions }) =>
-    partitions.map(({ partition, leader, replicas, isr }) => {
-      const missing = replicas.filter((node) =>
-        !isr.includes(node) || withProblems.has(`${topic} ${partition} ${node}`)
-      );
-      return { topic, partition, leader, replicas, missing, voters: before.get(`${topic} ${partition}`) ?? replicas };
-    })
-  );
-  const underReplicated = partitions.filter(({ leader, missing }) => leader < 0 || missing.length > 0);
-  if (underReplicated.length === 0) output.line(`All ${partitions.length} partitions are fully replicated`);
-  showList(
-    output,
-    `${underReplicated.length} of ${partitions.length} partitions are under-replicated`,
-    ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "MISSING"],
-    underReplicated.map((
-      { topic, partition, leader, replicas, missing },
-    ) => [topic, partition, leader < 0 ? "none" : leader, replicas.join(), missing.join() || "-"]),
-  );
-  // A majority of the voters must remain after one more failure.
-  return underReplicated.every(({ leader, voters, missing }) =>
-    leader >= 0 && voters.filter((node) => !missing.includes(node)).length - 1 > voters.length / 2
-  );
+function showUnderReplicated(output: Output, topics: readonly TopicMetadata[]): void {
+  const partitions = topics.flatMap(({ name: topic, partitions }) => partitions.map((each) => ({ topic, ...each })));
+  const rows = partitions.flatMap(({ topic, partition, leader, replicas, isr }) => {
+    const missing = replicas.filter((node) => !isr.includes(node));
+    return missing.length === 0
+      ? []
+      : [[topic, partition, leader < 0 ? "none" : leader, replicas.join(), missing.join()]];
+  });
+  if (rows.length === 0) output.line(`All ${partitions.length} partitions are fully replicated`);
+  const title = `${rows.length} of ${partitions.length} partitions are under-replicated`;
+  showList(output, title, ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "MISSING"], rows);
 }
 
 /** Prints a titled table, or nothing if there are no rows. */

@@ -1,10 +1,9 @@
 import { z } from "zod";
 import { parseAddress } from "../base/address.ts";
-import { SentinelError } from "../base/errors.ts";
 import { clientFlags, readClientTls } from "./client_flags.ts";
-import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { type Command, type CommandContext, EXIT_DONE, EXIT_FAILED, fail, readFlags, usageError } from "./command.ts";
 import { flag, text } from "./flags.ts";
-import { httpStatusLine } from "./http_probe.ts";
+import { probeReadiness } from "./http_probe.ts";
 
 const healthFlags = () =>
   z.object({
@@ -21,8 +20,8 @@ const healthFlags = () =>
 
 const HELP = `Check whether a broker is ready, for example in a container health check.
 
-Exits with code 0 if the broker accepts requests, and with code 1 if it is starting, shutting down
-or unreachable.
+Exits with code 0 if the broker is ready. Otherwise, prints what it is waiting for and exits with
+code 1.
 
 Usage:
   sentinel health [flags]
@@ -41,8 +40,11 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
   try {
     const { tls } = await readClientTls(context.platform, read.values);
-    const line = await httpStatusLine(context.platform, address, tls, "/readyz");
-    if (!/^HTTP\/1\.[01] 200 /.test(line)) throw new SentinelError("shutting_down", `GET /readyz returned ${line}`);
+    const reason = await probeReadiness(context.platform, address, tls);
+    if (reason !== null) {
+      await context.output.error(`The broker is not ready: ${reason}`);
+      return EXIT_FAILED;
+    }
     context.output.line("ready");
     await context.output.flush();
     return EXIT_DONE;

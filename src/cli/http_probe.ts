@@ -9,16 +9,28 @@ const RESPONSE_CHARS_MAX = 64 * 1024;
 const PROBE_TIMEOUT_MS = 5_000;
 /** Matches the port in the `kafka` field of the response to `GET /`. */
 const KAFKA_PORT = /"kafka":"[^"]*:(\d{1,5})"/;
+const STATUS_OK = /^HTTP\/1\.[01] 200 /;
+/** Matches the JSON string in the `detail` field of a problem document. */
+const DETAIL = /"detail":("(?:[^"\\]|\\.)*")/;
 
-/** Returns the status line of the response to `GET path`. Throws a `PlatformError` if the connection fails. */
-export async function httpStatusLine(
-  { network }: Platform,
+/** Returns why the broker is not ready, or null if it is ready. Throws a `PlatformError` if the connection fails. */
+export async function probeReadiness(
+  { network, clock }: Platform,
   address: Address,
   tls: ClientTls | undefined,
-  path: string,
-): Promise<string> {
-  const response = await get(await network.connect(address, tls), address, path, /\r\n/);
-  return response.split("\r\n", 1)[0]!;
+): Promise<string | null> {
+  const connection = await network.connect(address, tls);
+  const cancelTimeout = clock.after(PROBE_TIMEOUT_MS, () => connection.close({ abort: true }));
+  try {
+    const response = await get(connection, address, "/readyz", new RegExp(`${STATUS_OK.source}|${DETAIL.source}`));
+    if (STATUS_OK.test(response)) return null;
+    const detail = DETAIL.exec(response)?.[1];
+    return detail === undefined
+      ? `GET /readyz returned ${response.split("\r\n", 1)[0] || "nothing"}`
+      : JSON.parse(detail);
+  } finally {
+    cancelTimeout();
+  }
 }
 
 export interface HttpProbe {

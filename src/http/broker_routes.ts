@@ -1,8 +1,8 @@
 /** Routes that describe the broker: limits, cluster, health and metrics. */
-import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
+import { notReadyError, SHUTTING_DOWN } from "../broker/readiness.ts";
 import type { NodeMetrics } from "../metrics/node_metrics.ts";
 import { readGroupLags } from "../metrics/partition_metrics.ts";
 import { type Collector, COLLECTORS, type MetricsExtra, renderMetrics } from "../metrics/render_metrics.ts";
@@ -73,11 +73,9 @@ export function getLiveness(_app: HttpAppContext, exchange: Exchange): Response 
 
 /** Readiness probe: succeeds if the broker accepts requests. */
 export function getReadiness(app: HttpAppContext, exchange: Exchange): Response {
-  if (app.broker.isReady && !app.admission.isStopping) return respond(exchange, 200, { status: "ok" });
-  const detail = app.admission.isStopping
-    ? "The broker is shutting down"
-    : "The broker is not ready: it is still starting up or has begun to shut down";
-  throw new SentinelError("shutting_down", detail);
+  const reasons = app.admission.isStopping ? [SHUTTING_DOWN] : app.broker.notReadyReasons;
+  if (reasons.length > 0) throw notReadyError(reasons);
+  return respond(exchange, 200, { status: "ok" });
 }
 
 /** Computes only the metrics that the `collect` parameter selects. */

@@ -20,6 +20,8 @@ export interface Terminal {
   writeError(bytes: Uint8Array): Promise<boolean>;
   /** Calls `run` on SIGINT or SIGTERM instead of letting the runtime exit. */
   onStop(run: (signal: "SIGINT" | "SIGTERM") => void): Cancel;
+  /** Keeps the process alive until canceled. Pending timers do not, so a command that waits without a socket needs this. */
+  keepAlive(): Cancel;
   /** Exits immediately. Used when a second signal arrives during shutdown. */
   exitNow(code: number): never;
 }

@@ -42,6 +42,13 @@ test("the operation table has a public operation only if it filters its result o
   deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownOffsetCount", "isReady", "refreshIfUnknown"]);
 });
 
+test("notReadyReasons hides the details from a caller that cannot describe the cluster", () => {
+  const { intercept } = OPERATIONS.find(([name]) => name === "notReadyReasons")![1];
+  const reasons = ["The metadata log is offline: /data/__cluster_metadata-0: I/O error"];
+  const seenBy = (isAllowed: boolean) => intercept!({ allows: () => isAllowed } as never, [], () => reasons);
+  deepEqual([seenBy(false), seenBy(true)], [["The metadata log is offline"], reasons]);
+});
+
 test("the operation table keeps internal operations out of the client API", () => {
   deepEqual(listOperations(CLIENT_OPERATIONS).filter(([, { acl }]) => acl === "internal"), []);
   deepEqual(listOperations(INTERNAL_OPERATIONS).filter(([, { acl }]) => acl !== "internal"), []);

@@ -68,6 +68,10 @@ export class FakeTerminal implements Terminal {
     return () => void this.#stops.delete(run);
   }
 
+  keepAlive(): () => void {
+    return () => {};
+  }
+
   exitNow(code: number): never {
     this.exitedNow = code;
     return undefined as never;

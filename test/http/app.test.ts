@@ -92,10 +92,14 @@ test("GET /v1/cluster returns the nodes, the controller and the partition leader
 test("/livez always returns 200, and /readyz only while the broker is ready", async () => {
   const { broker, call } = testApp();
   assert.equal((await call("/readyz")).status, 200);
-  broker.isReady = false;
+  broker.notReadyReasons = ["The cluster has no controller", "Replicas are catching up"];
+  assert.equal(
+    (await (await call("/readyz")).json()).detail,
+    "The cluster has no controller. Replicas are catching up",
+  );
   const response = await call("/readyz");
   assert.equal(response.headers.get("retry-after"), "1");
-  await expectProblem(response, 503, "shutting_down");
+  await expectProblem(response, 503, "not_ready");
   assert.equal((await call("/livez")).status, 200);
 });
 

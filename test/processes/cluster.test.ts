@@ -43,14 +43,17 @@ test("cluster keeps accepting records through two consecutive leader kills", asy
     await producer.send({ topic: TOPIC, messages });
   };
 
-  const status = async (node: NodeProcess): Promise<CommandResult> =>
-    await sentinel(["cluster", "status", "-broker", `127.0.0.1:${node.port}`]);
+  const status = async (node: NodeProcess, ...flags: string[]): Promise<CommandResult> =>
+    await sentinel(["cluster", "status", "-broker", `127.0.0.1:${node.port}`, ...flags]);
 
   await sendAll("one");
   const first = await leaderOf(0);
-  const intact = await status(first);
+  const intact = await status(first, "--wait");
   assert.equal(intact.code, 0, intact.out + intact.errors);
-  assert.match(intact.out, /^Cluster \S+, controller \d\n(.*\n){4}All \d+ partitions are fully replicated\n$/);
+  assert.match(
+    intact.out,
+    /^Cluster \S+, controller \d\n(.*\n){4}All \d+ partitions are fully replicated\nAny one node can be stopped safely\n$/,
+  );
   await first.process.kill();
   await sendAll("two");
   const degraded = await status(await leaderOf(0));

@@ -89,7 +89,12 @@ export class FakeBroker implements BrokerApi {
     }),
   };
   readonly partitionsDefault: number = 1;
-  isReady = true;
+  notReadyReasons: readonly string[] = [];
+
+  get isReady(): boolean {
+    return this.notReadyReasons.length === 0;
+  }
+
   /** If set, produce calls wait for this promise before appending. */
   produceGate: Promise<void> | null = null;
   /** If set, produce calls fail with this error. */

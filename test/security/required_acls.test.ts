@@ -42,6 +42,7 @@ const PUBLIC_OPERATIONS = new Set([
   "describeConfig",
   "describeCluster",
   "isReady",
+  "notReadyReasons",
   "topicNames",
   "topicNameById",
   "groups.list",

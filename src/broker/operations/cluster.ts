@@ -1,4 +1,5 @@
 /** Operations on this node and on the cluster: status, broker configs, membership and replica placement. */
+import { CLUSTER } from "../../base/acl_rule.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -28,6 +29,7 @@ import type {
 import type { StoreStats } from "../../storage/key_value_store.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import { replicaProblems, reportLegacyNode, reportNode, requiredGroups } from "../node_reports.ts";
+import { publicSummaryOf } from "../readiness.ts";
 import { internalOperation, onCluster, operation, property, syncOperation } from "./operation.ts";
 import { replicaStates, TOPIC_RPCS, topicDescription } from "./topics.ts";
 
@@ -68,6 +70,15 @@ export const CLUSTER_OPERATIONS = {
 
   /** See `BrokerNode.isReady`. It is public because load balancers check it without credentials. */
   isReady: property({ handle: (node: BrokerNode) => node.isReady, acl: "public", route: "local" }),
+
+  /** See `BrokerNode.notReadyReasons`. The details require Describe on the cluster. */
+  notReadyReasons: property({
+    handle: (node: BrokerNode): readonly string[] => node.notReadyReasons,
+    acl: "public",
+    route: "local",
+    intercept: (caller, args, next) =>
+      next(args).map((reason) => caller.allows("describe", "cluster", CLUSTER) ? reason : publicSummaryOf(reason)),
+  }),
 
   nodeStats: syncOperation({
     handle: (node: BrokerNode): NodeStats => ({

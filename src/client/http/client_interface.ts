@@ -579,6 +579,7 @@ export type KnownErrorCode =
   | "overloaded"
   | "request_in_flight"
   | "shutting_down"
+  | "not_ready"
   | "storage_error"
   | "too_large"
   | "topic_exists"

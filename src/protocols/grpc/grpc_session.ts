@@ -133,7 +133,7 @@ export class GrpcSession implements CallHost {
   finish(): void {
     this.#http2.finish();
     for (const call of [...this.#calls]) {
-      if (call.streamsReplies) call.fail(new SentinelError("shutting_down", "the broker is shutting down"));
+      if (call.streamsReplies) call.fail(new SentinelError("shutting_down", "The broker is shutting down"));
     }
   }
 

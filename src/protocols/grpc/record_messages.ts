@@ -2,6 +2,7 @@ import { assert } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { type Offset, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { notReadyError } from "../../broker/readiness.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import { isWithheld } from "../../partitions/fetch/fetch_service.ts";
@@ -203,7 +204,7 @@ export class RecordMessages {
   #onEmptyFetch(): void {
     if (!this.#options.isFollowing) this.#end = this.#position as Offset;
     // Fetches return immediately during shutdown.
-    else if (!this.#call.broker.isReady) throw new SentinelError("shutting_down", "the broker is shutting down");
+    else if (!this.#call.broker.isReady) throw notReadyError(this.#call.broker.notReadyReasons);
   }
 
   #hold(batches: readonly RecordBatch[], decompressedBytes: number): void {

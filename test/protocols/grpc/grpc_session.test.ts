@@ -143,8 +143,8 @@ test("GrpcSession shutdown ends streams with UNAVAILABLE and lets in-flight call
   session.finish();
   await drain();
   deepEqual([1, 3, 5].map((id) => statusIn(frames.lines, id)), [
-    "14 the broker is shutting down",
-    "14 the broker is shutting down",
+    "14 The broker is shutting down",
+    "14 The broker is shutting down",
     "no status",
   ]);
   equal(session.isOver, false);
@@ -161,7 +161,7 @@ test("Consume ends a following stream when the broker cancels waits, before the 
   await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), FOLLOW);
   opened.broker.endWaits();
   await drain();
-  equal(statusIn(frames.lines, 1), "14 the broker is shutting down");
+  equal(statusIn(frames.lines, 1), "14 The broker is shutting down");
 });
 
 test("FetchMetadata returns brokers and sorted topics, with an error for unknown topics", async () => {
@@ -185,7 +185,7 @@ test("Health reports the serving status, and reflection lists the services", asy
   const { Check } = HEALTH_FILE.service.methods;
   const check = (service: string) => call("/grpc.health.v1.Health/Check", Check, { service });
   deepEqual(await check("sentinel.Sentinel"), { replies: [{ status: 1 }], status: "0" });
-  broker.isReady = false;
+  broker.notReadyReasons = ["The cluster has no controller"];
   deepEqual((await check("")).replies, [{ status: 2 }]);
   equal((await check("x")).status, "5 unknown service x");
   for (const version of ["v1", "v1alpha"]) {
