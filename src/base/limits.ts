@@ -583,7 +583,18 @@ export const LIMITS = {
   slotFileBytesMax: 256 * MIB,
   /** How long topic creation waits for the new partitions to elect leaders before it responds anyway. */
   topicLeadersMsMax: 5_000,
-  /** Retry delay after a disk error prevented the creation of a replica. */
+  /** A disk is stalled if it completes none of its pending reads, writes or fsyncs for this long. */
+  diskStallMs: 4_000,
+  /** A disk is also stalled if one operation takes this long while others complete. */
+  diskOperationMsMax: 10_000,
+  /** A stalled disk is healthy again after this long without a stall. Above `diskStallMs`, so that it cannot flap. */
+  diskRecoveryMs: 5_000,
+  diskCheckMs: 250,
+  /** A stalled leader waits this long before it transfers leadership, in case the other disks have stalled too. */
+  stalledLeaderGraceMs: 500,
+  /** How long `/metrics` waits for values that need the disk or another node. It omits them afterward. */
+  metricsWaitMsMax: 2_000,
+  /** Retry delay after a disk error prevented a replica from being created or opened. */
   replicaRetryMs: 2_000,
   /** How often a leader compares its partition's voters with the assigned replicas. */
   membershipCheckMs: 1_000,
@@ -616,6 +627,11 @@ export const LIMITS = {
   metadataVotersMax: 5,
   /** Unsent bytes per peer connection. Above the limit, nothing more is read for that peer. One frame may exceed it. */
   peerUnsentBytesMax: 32 * MIB,
+  /**
+   * Heartbeats, votes and announcements are queued even above `peerUnsentBytesMax`. At this size the connection is
+   * closed instead, and the nodes exchange their full state when they reconnect.
+   */
+  peerBacklogBytesMax: 128 * MIB,
   /** Size of one write to a peer, so that buffer space is freed in small steps. */
   peerWriteBytesMax: MIB,
   /** In-flight RPC requests per peer, by count and by size. One request is always accepted. */
@@ -647,6 +663,8 @@ export const LIMITS = {
   forwardTimeoutMs: 30_000,
   /** A replica that has not caught up for this long is reported as out of sync: Kafka's replica.lag.time.max.ms. */
   replicaLagMsMax: 30_000,
+  /** A node is not ready after this long without contact with a controller. Several election timeouts. */
+  controllerContactMsMax: 8_000,
   /** Retry delay for a request while a leader is being elected. */
   ownerRetryMs: 25,
   /** How long a node waits to receive a metadata change that another node has already applied. */

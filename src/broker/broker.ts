@@ -2,6 +2,7 @@ import type { NodeId, Offset, PartitionId, ProducerId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
+import { DiskMonitor } from "../cluster/disk_monitor.ts";
 import { committedProducer, type PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { mustGet, type OpenReport, replicaOf } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
@@ -52,11 +53,13 @@ export class Broker extends Dispatcher {
       await openDataDirectory(platform.disk, platform.random, given.data, given.nodeId);
     const settings = { ...given, nodeId: directory.nodeId };
     hooks.onDirectoryReady?.();
+    const diskMonitor = hooks.cluster && new DiskMonitor(platform.disk, platform.clock);
+    const monitored = diskMonitor === undefined ? platform : { ...platform, disk: diskMonitor.disk };
     let storage: OpenStorage | null = null;
     try {
       if (directory.wasStandalone === true) await becomeFirstNode(platform, settings, directory);
-      storage = await openStorage(platform, settings, directory, hooks);
-      const node = new BrokerNode(platform, settings, directory, storage, hooks);
+      storage = await openStorage(monitored, settings, directory, hooks, diskMonitor);
+      const node = new BrokerNode(monitored, settings, directory, storage, hooks);
       await node.start();
       return { broker: new Broker(node), report: storage.report };
     } catch (thrown) {

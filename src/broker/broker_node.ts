@@ -183,7 +183,7 @@ export class BrokerNode {
   /**
    * False until recovery completes, and again once shutdown starts. A cluster node must also have caught up with the
    * metadata and with its partitions' leaders, which is what a rolling restart waits for. After that, it reports false
-   * only while its replica of the metadata log is offline.
+   * while its replica of the metadata log is offline, its disk is stalled, or it cannot reach a controller.
    */
   get isReady(): boolean {
     return this.notReadyReasons.length === 0;
@@ -200,6 +200,11 @@ export class BrokerNode {
     this.#hasCaughtUp = reasons.length === 0;
     if (this.member !== null && this.metadata.failure !== null) {
       reasons.push(`The metadata log is offline: ${this.metadata.failure.message}`);
+    }
+    if (this.member?.diskStall) reasons.push(`The disk is stalled: ${this.member.diskStall}`);
+    if (this.member?.isCutOff) {
+      const down = this.member.view.down.map(({ id }) => id).join(", ") || "none";
+      reasons.push(`No contact with a controller for ${LIMITS.controllerContactMsMax} ms (unreachable nodes: ${down})`);
     }
     return reasons;
   }

@@ -2,6 +2,7 @@
 import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
 import { ClusterMember } from "../cluster/cluster_member.ts";
+import type { DiskMonitor } from "../cluster/disk_monitor.ts";
 import { OfflineReplica } from "../cluster/offline_replica.ts";
 import { METADATA_GROUP, PartitionStore } from "../cluster/partition_store.ts";
 import { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
@@ -50,10 +51,11 @@ export async function openStorage(
   settings: Settings,
   directory: DataDirectory,
   { cluster, onError, log, onFirstAcl, commitPolicyOf, tier }: BrokerHooks,
+  diskMonitor?: DiskMonitor,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const state = await openNodeState({ disk, random }, directory, onError);
-  const memberOptions = { clock, random, onError, log, rack: settings.rack };
+  const memberOptions = { clock, random, onError, log, diskMonitor, rack: settings.rack };
   const member = cluster === undefined ? null : new ClusterMember(cluster, state, memberOptions);
   const node = { node: settings.nodeId, clock, random, state, member };
   const errorHook = onError === undefined ? {} : { onError };

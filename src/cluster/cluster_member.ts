@@ -11,6 +11,7 @@ import { ClusterClock } from "./cluster_clock.ts";
 import type { ClusterNode, PeerAddress, PeerEvents, Peers } from "./peers.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitPolicy } from "./commit_policy.ts";
+import type { DiskMonitor } from "./disk_monitor.ts";
 import { RaftDriver, type RaftDriverOptions } from "./raft_driver.ts";
 import type { VoteStore } from "./vote_store.ts";
 import type { Replica } from "./replica.ts";
@@ -19,6 +20,7 @@ import { ReplicatedLog } from "./replicated_log.ts";
 export interface ClusterMemberOptions extends Pick<RaftDriverOptions, "onError" | "log"> {
   readonly clock: Clock;
   readonly random: Random;
+  readonly diskMonitor?: DiskMonitor | undefined;
   readonly rack?: string | undefined;
 }
 
@@ -44,6 +46,7 @@ export class ClusterMember {
   readonly #driver: RaftDriver;
   readonly #clock: Clock;
   readonly #votes: VoteStore;
+  readonly #diskMonitor: DiskMonitor | undefined;
   #nodes: readonly NodeId[];
   /** Nodes that are being removed from the cluster, or have been. */
   #removed: readonly NodeId[] = [];
@@ -67,8 +70,28 @@ export class ClusterMember {
     const isAssignmentCurrent = (): boolean => this.#metadata?.isCurrent ?? true;
     const onRebuild = (group: string): void => this.onRebuild(group);
     const isAbandoned = (node: NodeId): boolean => this.#removed.includes(node) && !peers.isUp(node);
-    const hooks = { isAssignmentCurrent, onRebuild, isAbandoned };
+    const isDiskStalled = (node: NodeId): boolean => this.view.isDiskStalled(node);
+    this.#diskMonitor = options.diskMonitor;
+    if (this.#diskMonitor !== undefined) this.#diskMonitor.onChange = () => this.#onDiskChange(options.log);
+    const hooks = { isDiskStalled, isAssignmentCurrent, onRebuild, isAbandoned };
     this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, votes, peers });
+  }
+
+  /** Describes the disk operation that hung, or null while the disk is healthy. */
+  get diskStall(): string | null {
+    return this.#diskMonitor?.stall ?? null;
+  }
+
+  #onDiskChange(log: ClusterMemberOptions["log"]): void {
+    const stall = this.diskStall;
+    this.view.setDiskStalled(stall !== null);
+    if (stall === null) log?.("info", "The disk responds again; this node can lead partitions");
+    else log?.("warn", `The disk is stalled: ${stall}. Healthy nodes take over leadership where they have a quorum`);
+  }
+
+  /** Whether this node has had no contact with a controller for longer than an election takes. */
+  get isCutOff(): boolean {
+    return (this.#metadata?.leaderlessMs ?? 0) >= LIMITS.controllerContactMsMax;
   }
 
   /** The nodes that can be assigned new replicas: all except those being removed. */
@@ -205,6 +228,7 @@ export class ClusterMember {
 
   /** Closes all peer connections. */
   async close(): Promise<void> {
+    this.#diskMonitor?.stop();
     this.clusterClock.stop();
     this.#driver.close();
     await this.#cluster.close();

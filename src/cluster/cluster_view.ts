@@ -38,6 +38,8 @@ interface Announcement {
   readonly resigned: readonly Leadership[];
   /** The sender is transferring its leaderships and will then shut down. */
   readonly isStopping: boolean;
+  /** See `DiskMonitor`. Older versions omit and ignore it. */
+  readonly isDiskStalled: boolean;
   /** The sender's `--rack`. */
   readonly rack: string | null;
 }
@@ -55,6 +57,7 @@ export class ClusterView {
   readonly #leaders = new Map<string, LeaderHint>();
   readonly #racks = new Map<NodeId, string | null>();
   readonly #stopping = new Set<NodeId>();
+  readonly #stalled = new Set<NodeId>();
   /** The partitions that this node leads, keyed by `<topic id>-<partition>`. */
   readonly #led = new Map<string, Leadership>();
   #unannounced: Leadership[] = [];
@@ -91,9 +94,21 @@ export class ClusterView {
     return node === this.#node || this.#peers.isUp(node);
   }
 
-  /** Whether the node is up and not shutting down, and is therefore eligible for leadership. */
+  /** Whether the node is up, has a working disk and is not shutting down, and is therefore eligible for leadership. */
   isEligibleLeader(node: NodeId): boolean {
-    return this.isUp(node) && !this.#stopping.has(node);
+    return this.isUp(node) && !this.#stopping.has(node) && !this.#stalled.has(node);
+  }
+
+  /** Whether the node last announced that its disk is stalled. */
+  isDiskStalled(node: NodeId): boolean {
+    return this.#stalled.has(node);
+  }
+
+  /** Announces that this node's disk has stalled or recovered. */
+  setDiskStalled(isStalled: boolean): void {
+    if (isStalled) this.#stalled.add(this.#node);
+    else this.#stalled.delete(this.#node);
+    for (const other of this.#others) this.#send(other, []);
   }
 
   /** The rack that the node last announced: null if it has none, undefined if it has not announced anything. */
@@ -164,6 +179,8 @@ export class ClusterView {
     this.#racks.set(from, announcement.rack);
     if (announcement.isStopping) this.#stopping.add(from);
     else this.#stopping.delete(from);
+    if (announcement.isDiskStalled) this.#stalled.add(from);
+    else this.#stalled.delete(from);
     this.#recordLeaders(from, announcement.leads);
     this.#recordResignations(announcement.resigned);
     this.#notifyChange();
@@ -180,7 +197,14 @@ export class ClusterView {
     const { host, port, http, listeners } = this.#nodes.get(this.#node) ?? {};
     const node = host === undefined ? null : { host, port: port!, http: http!, ...(listeners && { listeners }) };
     const rack = this.#racks.get(this.#node) ?? null;
-    const announcement: Announcement = { node, rack, leads, resigned, isStopping: this.#stopping.has(this.#node) };
+    const announcement: Announcement = {
+      node,
+      rack,
+      leads,
+      resigned,
+      isStopping: this.#stopping.has(this.#node),
+      isDiskStalled: this.#stalled.has(this.#node),
+    };
     this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(announcement))]);
   }
 
@@ -214,7 +238,9 @@ function parseAnnouncement(frame: Uint8Array): Announcement | null {
   const { node, leads, resigned = [], isStopping } = value;
   const isValid = (node === null || isEndpoint(node)) && isLeadershipList(leads) && isLeadershipList(resigned);
   const rack = typeof value.rack === "string" ? value.rack : null;
-  return isValid ? { node, rack, leads, resigned, isStopping: isStopping === true } : null;
+  return isValid
+    ? { node, rack, leads, resigned, isStopping: isStopping === true, isDiskStalled: value.isDiskStalled === true }
+    : null;
 }
 
 function isEndpoint(value: unknown): value is Omit<NodeDescription, "id"> {

@@ -45,6 +45,8 @@ export interface CommitPolicy {
   readonly isCurrent?: boolean;
   /** See `Replica`. */
   readonly leaderMessages?: number;
+  /** How long ago this replica last was the leader or heard from one. */
+  readonly leaderlessMs?: number;
   /** False for a learner, which replicates the log but does not count toward a quorum. */
   readonly isVoter?: boolean;
   /** See `Replica`. */

@@ -181,6 +181,8 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   waitForCapacity(): Promise<void> | null {
+    // The append fails on a follower, and the caller must not wait for a stalled disk to find that out.
+    if (!this.isLeader) return null;
     if (this.#capacityWaiters.length === 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax) return null;
     if (this.#capacityWaiters.length >= LIMITS.produceWaitsMax) {
       return Promise.reject(
@@ -421,7 +423,10 @@ export class LocalReplica implements Replica, LogListener {
 
   #subscribeToPolicy(): void {
     this.#policy.onRole = () => this.#notifyRoleChange();
-    this.#policy.onLeadershipLost = (error) => this.#reject(this.#waiters, error);
+    this.#policy.onLeadershipLost = (error) => {
+      this.#reject(this.#waiters, error);
+      for (const waiter of this.#capacityWaiters.splice(0)) waiter.resolve();
+    };
   }
 
   #notifyRoleChange(): void {

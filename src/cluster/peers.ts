@@ -19,7 +19,8 @@ export interface Peers {
   hasCapacity(to: NodeId): boolean;
   /**
    * Sends a Raft frame, which may be lost, delayed or duplicated. `onSent` is called when the frame's memory can be
-   * reused; it may never be called.
+   * reused; it may never be called. A frame is lost only with its connection, and `onConnected` follows. It is queued
+   * even without capacity, so the caller must check `hasCapacity` before it sends records.
    */
   send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void;
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall;

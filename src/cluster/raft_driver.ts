@@ -24,6 +24,7 @@ import { fillGaps } from "./fill_gaps.ts";
 import type { Peers } from "./peers.ts";
 import { batchesOf, decodeRaftFrame, type GroupMessage, RaftFrameWriter } from "./raft_frames.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
+import { StalledLeader } from "./stalled_leader.ts";
 import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
 /** Identifies a Raft group: `id` on the wire, `name` in log messages. */
@@ -45,6 +46,8 @@ export interface RaftDriverOptions {
   readonly isAssignmentCurrent?: () => boolean;
   /** See `RaftGroup.isAbandoned`. */
   readonly isAbandoned?: (node: NodeId) => boolean;
+  /** Whether the disk of this node or of a peer is stalled; see `DiskMonitor`. */
+  readonly isDiskStalled?: (node: NodeId) => boolean;
   /** Called when a leader has contacted a corrupt replica. The handler should rebuild the log and call `join` again. */
   readonly onRebuild?: (group: string) => void;
   /** A replica has gone offline: `storage_error` for corruption, `internal` for a violated invariant. */
@@ -217,6 +220,10 @@ class GroupMember implements CommitPolicy {
   #reportedRole: Pick<CommitPolicy, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
   /** The leader epoch in which the log was last seen empty; see `#mayMissTombstones`. */
   #emptyInEpoch: Epoch = -1;
+  readonly #stalledLeader = new StalledLeader();
+  /** The sender of the latest leader message that is queued behind a vote which a stalled disk cannot persist. */
+  #queuedLeader: NodeId | null = null;
+  #leaderContactMs: number;
   #isClosed = false;
   /** Closed because of corruption or a violated invariant. */
   #isOffline = false;
@@ -235,6 +242,8 @@ class GroupMember implements CommitPolicy {
     this.#onCorrupt = onCorrupt;
     this.#raftLog = new ReplicatedLog(log, stored.voters, clock);
     this.#raftLog.storedMinEndOffset = this.#minEndOffset;
+    this.#raftLog.isDiskStalled = () => this.#isDiskStalled(node);
+    this.#leaderContactMs = clock.monotonicMs();
     this.#electionDeadlineMs = electionDeadlineMs(clock);
     this.#group = this.#newGroup();
     log.unsentOffset = () => this.#unsentOffset;
@@ -259,7 +268,15 @@ class GroupMember implements CommitPolicy {
   }
 
   get leader(): NodeId | null {
-    return this.#isOffline ? null : this.#group.leader?.node ?? null;
+    return this.#isOffline ? null : this.#queuedLeader ?? this.#group.leader?.node ?? null;
+  }
+
+  get leaderlessMs(): number {
+    return this.isLeader ? 0 : this.#options.clock.monotonicMs() - this.#leaderContactMs;
+  }
+
+  #isDiskStalled(node: NodeId): boolean {
+    return this.#options.isDiskStalled?.(node) ?? false;
   }
 
   get acceptsAppends(): boolean {
@@ -358,6 +375,8 @@ class GroupMember implements CommitPolicy {
     if (nowMs < this.#idleUntilMs) return;
     if (this.#needsFirstElection) this.#apply(() => this.#group.campaign(nowMs));
     if (this.#log.isFull) this.#handleFullDisk();
+    if (this.isLeader) this.#leaderContactMs = nowMs;
+    if (this.#group.role === "leader" && this.#raftLog.health === "stalled") this.#handleStalledDisk(nowMs);
     // Heartbeat replies carry the followers' log start offsets, which pending trims wait for.
     if (!this.#trims.isEmpty) this.#apply(() => void this.#group.confirmLeadership(nowMs));
     const isUnblocked = this.#blockedFollower !== null && this.#options.peers.hasCapacity(this.#blockedFollower);
@@ -380,6 +399,19 @@ class GroupMember implements CommitPolicy {
     this.#group.followers.some(({ replica, matchOffset }) =>
       matchOffset > writtenOffset && this.transferLeadershipTo(replica.node)
     );
+  }
+
+  #handleStalledDisk(nowMs: number): void {
+    const isDiskStalled = (node: NodeId): boolean => this.#isDiskStalled(node);
+    this.#apply(() => this.#stalledLeader.tick(this.#group, this.#raftLog.voters, isDiskStalled, nowMs));
+  }
+
+  /** A node with a stalled disk must still direct clients to the leader. */
+  #recordLeaderContact(leader: NodeId): void {
+    this.#leaderContactMs = this.#options.clock.monotonicMs();
+    if (this.#waiting === null || this.#raftLog.health !== "stalled") return;
+    this.#queuedLeader = leader;
+    this.#notifyRoleChange();
   }
 
   /**
@@ -431,6 +463,7 @@ class GroupMember implements CommitPolicy {
 
   receive(from: ReplicaId, toIncarnation: number, message: RaftMessage): void {
     if (toIncarnation !== this.#me.incarnation) return this.#send(from, { kind: "Present" });
+    if (isFromLeader(message) && message.epoch >= this.epoch) this.#recordLeaderContact(from.node);
     // The epoch is stored before any of its records is appended. Recovery relies on that to detect a corrupt epoch.
     if (message.kind === "AppendEntries" && message.batches.length > 0 && message.epoch > this.epoch) {
       this.receive(from, toIncarnation, { ...message, batches: [] });
@@ -534,7 +567,7 @@ class GroupMember implements CommitPolicy {
 
   transferLeadershipTo(node: NodeId): boolean {
     const to = this.#raftLog.voters.find((voter) => voter.node === node);
-    if (this.#isClosed || to === undefined || !this.#group.canTransferTo(to)) return false;
+    if (this.#isClosed || to === undefined || !this.#group.canTransferTo(to) || this.#isDiskStalled(node)) return false;
     this.#apply(() => this.#group.transferTo(to, this.#options.clock.monotonicMs()));
     return true;
   }
@@ -687,7 +720,7 @@ class GroupMember implements CommitPolicy {
     if (this.#isClosed) return;
     send();
     const waiting = this.#waiting ?? [];
-    this.#waiting = null;
+    this.#waiting = this.#queuedLeader = null;
     this.#apply(() => this.#group.voteStored(this.#options.clock.monotonicMs()));
     for (const action of waiting) this.#applyOrQueue(action);
   }
@@ -836,24 +869,25 @@ class QuorumWaiters {
  * a thousand idle groups cost only a few frames per second.
  */
 export class RaftOutbox {
-  readonly #peers: Pick<Peers, "send">;
+  readonly #peers: Pick<Peers, "send" | "hasCapacity">;
   readonly #frames = new Map<NodeId, RaftFrameWriter>();
   readonly #waiting = new Set<NodeId>();
 
-  constructor(peers: Pick<Peers, "send">) {
+  constructor(peers: Pick<Peers, "send" | "hasCapacity">) {
     this.#peers = peers;
   }
 
   /** Takes over the references that the read holds on the batches, and releases them when the frame has been sent. */
   send(to: NodeId, message: GroupMessage): void {
+    const batches = batchesOf(message.message);
+    const release = (): void => batches.forEach(({ refCount }) => refCount?.release());
+    // The connection may have filled up during a disk read. Only records are dropped, and the leader resends them.
+    if (batches.length > 0 && !this.#peers.hasCapacity(to)) return release();
     let frame = this.#frames.get(to);
     if (frame === undefined) this.#frames.set(to, frame = new RaftFrameWriter());
     frame.add(message);
-    const batches = batchesOf(message.message);
     // Flush records immediately, because the sender checks the connection's capacity after each message.
-    if (batches.length > 0) {
-      return this.#flush(to, frame, () => batches.forEach(({ refCount }) => refCount?.release()));
-    }
+    if (batches.length > 0) return this.#flush(to, frame, release);
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);
   }

@@ -28,6 +28,7 @@ export class ReplicatedLog implements RaftLog {
   wantedStart: Offset = 0;
   /** The vote store is known to have at least this `minEndOffset` durably. */
   storedMinEndOffset: Offset = 0;
+  isDiskStalled: () => boolean = () => false;
   #isTrimming = false;
 
   constructor(log: PartitionLog, firstVoters: VoterSet, clock: Clock) {
@@ -62,7 +63,8 @@ export class ReplicatedLog implements RaftLog {
   }
 
   get health(): LogHealth {
-    return this.#log.failure === null ? "good" : "failed";
+    if (this.#log.failure !== null) return "failed";
+    return this.isDiskStalled() ? "stalled" : "good";
   }
 
   /** Also true for a failed log, which accepts no writes until a restart. */

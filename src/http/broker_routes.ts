@@ -6,6 +6,7 @@ import { notReadyError, SHUTTING_DOWN } from "../broker/readiness.ts";
 import type { NodeMetrics } from "../metrics/node_metrics.ts";
 import { readGroupLags } from "../metrics/partition_metrics.ts";
 import { type Collector, COLLECTORS, type MetricsExtra, renderMetrics } from "../metrics/render_metrics.ts";
+import type { Clock } from "../platform/clock.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import type { NodeStatus } from "./http_options.ts";
@@ -83,14 +84,18 @@ export async function getMetrics(app: HttpAppContext, exchange: Exchange): Promi
   const { collect } = readMetricsQuery(exchange.request.url);
   const collectors = new Set(collect === undefined ? COLLECTORS : collect.split(",") as Collector[]);
   const { broker, clock, node, admission, memory } = app;
+  const [groupLags, disk] = await Promise.all([
+    collectors.has("groups") ? unlessLate(readGroupLags(broker), clock) : undefined,
+    node !== undefined && collectors.has("node") ? unlessLate(broker.describeLogDirectory(), clock) : undefined,
+  ]);
   const extra: MetricsExtra = {
     nowMonotonicMs: clock.monotonicMs(),
     activeConnections: app.activeConnections?.() ?? 0,
     httpRequestsInFlight: admission.requestsInFlight,
     httpLongPolls: admission.waits,
     httpResponseBufferBytes: memory.heldBytes,
-    ...(collectors.has("groups") ? { groupLags: await readGroupLags(broker) } : {}),
-    ...(node === undefined || !collectors.has("node") ? {} : { node: await nodeMetrics(broker, node) }),
+    ...(groupLags === undefined ? {} : { groupLags }),
+    ...(node === undefined || !collectors.has("node") ? {} : { node: nodeMetrics(node, disk) }),
   };
   const text = renderMetrics(broker, extra, collectors);
   exchange.body = text;
@@ -98,12 +103,20 @@ export async function getMetrics(app: HttpAppContext, exchange: Exchange): Promi
   return new Response(text, { status: 200, headers });
 }
 
-async function nodeMetrics(broker: BrokerApi, node: NodeStatus): Promise<NodeMetrics> {
+/** A scrape must succeed while the disk or another node hangs, because that is when the metrics are needed. */
+function unlessLate<Value>(work: Promise<Value>, clock: Clock): Promise<Value | undefined> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(LIMITS.metricsWaitMsMax, () => resolve(undefined));
+    void work.then(resolve, reject).then(cancel);
+  });
+}
+
+function nodeMetrics(node: NodeStatus, disk: NodeMetrics["disk"]): NodeMetrics {
   const { usage, eventLoop, ...rest } = node;
   return {
     ...rest,
     eventLoopDelay: eventLoop.histogram,
-    disk: await broker.describeLogDirectory(),
+    ...(disk === undefined ? {} : { disk }),
     ...(usage === undefined ? {} : { usage: usage() }),
   };
 }

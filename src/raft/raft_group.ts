@@ -264,6 +264,7 @@ export class RaftGroup {
     if (this.#role === "leader" || this.#leader?.node !== node) return;
     this.#leader = null;
     this.#leaderContactMs = -Infinity;
+    if (this.#log.health === "stalled") return;
     this.#fastElectionUntilMs = nowMs + LIMITS.raftElectionMs;
     const rank = this.#log.voters.filter((voter) => voter.node !== node).findIndex((voter) => this.#isMe(voter));
     this.#electionDeadlineMs = nowMs + rank * LIMITS.raftElectionStaggerMs;
@@ -664,7 +665,7 @@ export class RaftGroup {
       return this.#becomeFollower(this.#epoch, null);
     }
     if (this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs) this.#transfer = null;
-    if (this.#log.health !== "good") this.transferLeadership(this.#nowMs);
+    if (this.#log.health !== "good" && this.#log.health !== "stalled") this.transferLeadership(this.#nowMs);
     // A leader with a failed log stops sending heartbeats, so that the others elect a new leader.
     if (this.#nowMs >= this.dueMs && this.#log.health !== "failed") this.#broadcastHeartbeat();
   }
@@ -879,6 +880,12 @@ export class RaftGroup {
     const [best] = this.followers.filter(({ replica }) => this.#isVoter(replica))
       .sort((one, other) => other.matchOffset - one.matchOffset || other.lastReplyMs - one.lastReplyMs);
     if (best !== undefined) this.transferTo(best.replica, nowMs);
+  }
+
+  /** Steps down without a successor. The followers elect one after their election timeout. */
+  resign(nowMs: number): void {
+    this.#nowMs = nowMs;
+    if (this.#role === "leader") this.#becomeFollower(this.#epoch, null);
   }
 
   // ---- Membership changes ----

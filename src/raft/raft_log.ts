@@ -24,9 +24,9 @@ export interface LogSnapshot {
 
 /**
  * `corrupt`: some records cannot be read. `failed`: the log accepts no more writes. Such a replica votes but should not
- * be leader.
+ * be leader. `stalled`: the disk does not respond. Such a replica campaigns only as a last resort.
  */
-export type LogHealth = "good" | "corrupt" | "failed";
+export type LogHealth = "good" | "corrupt" | "failed" | "stalled";
 
 /**
  * A replica's log as Raft uses it. Changes take effect immediately in memory and reach the disk asynchronously;

@@ -49,7 +49,7 @@ async function replicaAmong(voters: readonly number[], isAssignmentCurrent = () 
     settings: { durability: "fsync", log: SETTINGS },
     commitPolicy: driver.join({ id: "orders-0", name: "orders-0" }, log, voters),
   });
-  const outbox = new RaftOutbox({ send: (_, slices) => driver.receive(2, joined(slices)) });
+  const outbox = new RaftOutbox({ hasCapacity: () => true, send: (_, slices) => driver.receive(2, joined(slices)) });
   const deliver = async (message: RaftMessage): Promise<void> => {
     outbox.send(1, { group: "orders-0", fromIncarnation: 0, toIncarnation: 0, message });
     await immediateMacrotask();

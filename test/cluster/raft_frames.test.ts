@@ -85,6 +85,7 @@ test("decodeRaftFrame returns only the intact messages of a corrupt frame", () =
 test("RaftOutbox sends one frame per node per tick, and flushes records immediately", async () => {
   const sent: string[] = [];
   const outbox = new RaftOutbox({
+    hasCapacity: () => true,
     send: (to, frame) => {
       const messages = decodeRaftFrame(joined(frame));
       sent.push(`${to}: ${messages.map(({ message }) => message.kind).join(" ")}`);

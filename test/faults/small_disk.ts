@@ -15,6 +15,9 @@ export interface SmallDisk extends AsyncDisposable {
   load(): Promise<void>;
   /** Grows the ballast file until no space is left. */
   fill(): Promise<void>;
+  /** Blocks every write to the file system until `thaw`. Requires ext4. */
+  freeze(): void;
+  thaw(): void;
   /** Discards all unsynced data and remounts, which replays the journal. Requires ext4 and no open files. */
   losePower(): void;
 }
@@ -49,6 +52,8 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
     release: () => rm(ballast),
     load,
     fill: () => fillDisk(ballast),
+    freeze: () => void runTool("fsfreeze", ["--freeze", path]),
+    thaw: () => void runTool("fsfreeze", ["--unfreeze", path]),
     losePower() {
       runTool("python3", ["-c", SHUT_DOWN, path]);
       runTool("umount", [path]);

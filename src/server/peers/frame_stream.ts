@@ -50,7 +50,7 @@ export class FrameStream {
   }
 
   get hasCapacity(): boolean {
-    return this.#closeReason === null && this.#unsentBytes < LIMITS.peerUnsentBytesMax;
+    return this.#closeReason === null && this.unsentBytes < LIMITS.peerUnsentBytesMax;
   }
 
   /** One reference to the memory of the frame that `next` last returned. */
@@ -110,7 +110,7 @@ export class FrameStream {
 
   /** Closes the connection after all queued frames have been written. */
   async finish(): Promise<void> {
-    while (this.#unsentBytes > 0 && this.#closeReason === null) {
+    while (this.unsentBytes > 0 && this.#closeReason === null) {
       await new Promise<void>((resolve) => this.onDrain = resolve);
     }
     this.close("the response was sent");
@@ -126,7 +126,7 @@ export class FrameStream {
     this.onDrain?.();
   }
 
-  get #unsentBytes(): number {
+  get unsentBytes(): number {
     return this.#queuedBytes - this.#flushedBytes;
   }
 

@@ -86,7 +86,10 @@ export class PeerNode {
   }
 
   send(frame: readonly Uint8Array[], onSent?: () => void): void {
-    if (this.hasCapacity) this.#raft!.stream!.send(PEER_FRAMES.raft, 0, frame, onSent);
+    const stream = this.#acceptsRaftFrames ? this.#raft?.stream ?? null : null;
+    if (stream === null) return;
+    if (stream.unsentBytes < LIMITS.peerBacklogBytesMax) stream.send(PEER_FRAMES.raft, 0, frame, onSent);
+    else stream.close(`more than ${LIMITS.peerBacklogBytesMax} bytes are waiting to be sent`, { isLost: true });
   }
 
   call(request: Uint8Array, timeoutMs: number): PendingCall {

@@ -21,6 +21,7 @@ import {
   POWER_LOSS,
   REPLACE,
   RESTART,
+  STALLED_DISK,
   STOP,
 } from "./node_faults.ts";
 import type { ProducerCommand } from "./producer_program.ts";
@@ -105,6 +106,12 @@ export const clusterFaults: readonly Fault[] = [
     cycles: 12,
     faults: [FULL_DISK, KILL],
     cyclesPerCluster: 6,
+    hasDisks: true,
+  }),
+  clusterFault("cluster-stall", "freeze a leader's file system: another node acknowledges writes within 10 s", {
+    cycles: 6,
+    faults: [STALLED_DISK],
+    cyclesPerCluster: 3,
     hasDisks: true,
   }),
   clusterFault("cluster-flips", "flip a bit in one replica: no client receives it, and the replica is rebuilt", {

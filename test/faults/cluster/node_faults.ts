@@ -160,6 +160,33 @@ export const FULL_DISK = leaderFault(
   },
 );
 
+const STALL_FAILOVER_MS_MAX = 10_000;
+
+/** Freezes the leader's file system. Another node must acknowledge writes in time, and the node must heal by itself. */
+export const STALLED_DISK: NodeFault = {
+  name: "a stalled disk",
+  async run(injection) {
+    const { disks, node, nodeIndex } = injection;
+    const statusOf = async (path: string): Promise<number> => {
+      const response = await fetch(`${node.process.http}${path}`, { signal: AbortSignal.timeout(STUCK_MS_MAX) });
+      await response.arrayBuffer();
+      return response.status;
+    };
+    disks[nodeIndex]!.freeze();
+    try {
+      const frozenMs = performance.now();
+      await injection.waitForFailover();
+      const elapsedMs = Math.round(performance.now() - frozenMs);
+      assert.ok(elapsedMs <= STALL_FAILOVER_MS_MAX, `A new leader acknowledged writes only after ${elapsedMs} ms`);
+      assert.deepEqual([await statusOf("/readyz"), await statusOf("/metrics")], [503, 200]);
+    } finally {
+      disks[nodeIndex]!.thaw();
+    }
+    await until("the node stays unready after its disk has returned", async () => await statusOf("/readyz") === 200);
+    await waitForFullReplication(injection);
+  },
+};
+
 /** Flips a bit in old records of the preferred replica, then reads them from it. The replica must end up repaired. */
 export const FLIPPED_BIT: NodeFault = {
   name: "a flipped bit",

@@ -1,15 +1,8 @@
-/**
- * Known bug: a new leader is announced only once, on the peer connection that also carries records, and the frame is
- * dropped while that connection's queue is full. A node without a replica of the partition has no other way to learn
- * the leader, so it keeps the old one indefinitely. Nothing crashes in this test: node 4 only pauses for 2 s.
- */
 import { deepEqual, equal } from "node:assert/strict";
-import { test } from "node:test";
-import { OperatorFixture } from "../cluster/operator_fixture.ts";
+import { OperatorFixture } from "./operator_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
-test("a node without a replica learns of a new leader that is elected while its peer queue is full", {
-  todo: true,
-}, async () => {
+deepTest("a node without a replica learns of a new leader that is elected while its peer queue is full", async () => {
   const world = new OperatorFixture();
   const nodes = await world.bootstrap("n1,n2,n3,n4");
   const { broker } = nodes[2];
@@ -20,7 +13,7 @@ test("a node without a replica learns of a new leader that is elected while its 
   await world.send(nodes[4], "idle", "one");
   await world.pass(1_000);
 
-  // Queue 48 MB for the paused node. Without this load the test passes.
+  // Queue 48 MB for the paused node.
   nodes[4].gate.stop();
   const record = { key: null, value: new Uint8Array(1_000_000), headers: [] };
   for (let index = 0; index < 48; index++) {
@@ -30,7 +23,7 @@ test("a node without a replica learns of a new leader that is elected while its 
   await world.pass(2_000);
   nodes[4].gate.resume();
 
-  await world.pass(100_000);
+  await world.pass(5_000);
   const leaders = ([1, 2, 3, 4] as const).map((id) => nodes[id].broker.describeTopic("idle")!.partitions[0]!.leader);
   const sent = await world.send(nodes[4], "idle", "two").then(() => "stored", (error: Error) => error.message);
   deepEqual({ leaders, sent }, { leaders: [2, 2, 2, 2], sent: "stored" });
