@@ -173,6 +173,7 @@ export type PlatformErrorCode =
 export class PlatformError extends Error {
   override readonly name = "PlatformError";
   readonly code: PlatformErrorCode;
+  readonly operation: string;
 
   constructor(
     code: PlatformErrorCode,
@@ -187,6 +188,7 @@ export class PlatformError extends Error {
       extras.cause === undefined ? undefined : { cause: extras.cause },
     );
     this.code = code;
+    this.operation = operation;
   }
 }
 

@@ -665,6 +665,15 @@ export const LIMITS = {
   replicaLagMsMax: 30_000,
   /** A node is not ready after this long without contact with a controller. Several election timeouts. */
   controllerContactMsMax: 8_000,
+  /** How often a node tries to reach an unreachable peer through another node. */
+  relayProbeMs: 1_000,
+  /** Requests fail if a leader's quorum makes no progress for this long. Below the 30 s timeout of Kafka clients. */
+  commitWaitMsMax: 15_000,
+  /** The same, if full or failed disks are known to prevent a quorum. */
+  fullQuorumWaitMsMax: 3_000,
+  commitCheckMs: 1_000,
+  /** How long a request waits for this node to apply committed metadata. */
+  metadataApplyMsMax: 30_000,
   /** Retry delay for a request while a leader is being elected. */
   ownerRetryMs: 25,
   /** How long a node waits to receive a metadata change that another node has already applied. */

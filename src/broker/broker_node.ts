@@ -39,6 +39,7 @@ import type { BrokerApi } from "./broker_api.ts";
 import { Router, rpcMethods } from "./dispatcher.ts";
 import { ControllerClient } from "./forwarding/controller_client.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
+import { Relay } from "./forwarding/relay.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
@@ -94,6 +95,7 @@ export class BrokerNode {
   readonly #storage: OpenStorage;
   readonly #hooks: BrokerHooks;
   readonly #maintenance: Maintenance;
+  readonly #relay: Relay | null;
   #isServing = false;
   #hasCaughtUp = false;
   #closing: Promise<void> | null = null;
@@ -158,8 +160,8 @@ export class BrokerNode {
     const reassign: BrokerApi["placement"]["reassign"] = (...args) => router.run(PLACEMENT_OPERATIONS.reassign, args);
     this.nodeController = member && nodes &&
       new NodeController({ topics, nodes, member, metadata, clock, settings, log: hooks.log, reassign });
-    const peers = member?.peers ?? null;
-    this.forwarder = new Forwarder({ node: id, peers, view, metadata, clock, methods: rpcMethods(this) });
+    this.#relay = member && new Relay(member.peers, member.view, clock);
+    this.forwarder = this.#createForwarder();
     this.controllerClient = new ControllerClient({ router, forwarder: this.forwarder, metadata });
     this.forwardedProduces = {
       topicCreation: new TopicCreationQueue(topics),
@@ -268,6 +270,8 @@ export class BrokerNode {
     const replica = topic?.replicas[partition];
     if (topic === undefined || replica === undefined) return null;
     if (replica.leader !== null) return replica.leader;
+    const relayed = this.member?.view.relayedLeaderOf(topic.entry.topicId, partition) ?? null;
+    if (relayed !== null && relayed.epoch >= replica.epoch) return relayed.node;
     // A new or offline replica does not know its leader, but leaders also announce themselves to every node.
     const announced = this.member?.view.leaderOf(topic.entry.topicId, partition) ?? null;
     return announced !== null && announced.epoch > replica.epoch ? announced.node : null;
@@ -295,6 +299,13 @@ export class BrokerNode {
   }
 
   // -- Private --------------------------------------------------------------------------------------------------------
+
+  #createForwarder(): Forwarder {
+    const { id: node, member, metadata, platform: { clock } } = this;
+    const methods = new Map([...rpcMethods(this), ...this.#relay?.methods ?? []]);
+    const isCutOff = (): boolean => member?.isCutOff ?? false;
+    return new Forwarder({ node, peers: this.#relay, view: member?.view, metadata, clock, methods, isCutOff });
+  }
 
   #createPartitionClient(): PartitionClient {
     const { router } = this;
@@ -327,6 +338,7 @@ export class BrokerNode {
       onJoin: (joining) => this.controllerClient.registerNode(joining),
     });
     this.security.rejectUntil(() => this.controllerClient.catchUp());
+    this.#relay?.start();
     this.reassignmentReconciler.start();
     this.nodeController?.start();
     this.#onControllerChange();
@@ -355,6 +367,7 @@ export class BrokerNode {
   async #close(): Promise<void> {
     this.endWaits();
     this.forwarder.isClosed = true;
+    this.#relay?.stop();
     this.#maintenance.stop();
     try {
       await this.topics.close(new SentinelError("shutting_down", "The broker is shutting down"));

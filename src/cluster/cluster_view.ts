@@ -58,6 +58,8 @@ export class ClusterView {
   readonly #racks = new Map<NodeId, string | null>();
   readonly #stopping = new Set<NodeId>();
   readonly #stalled = new Set<NodeId>();
+  /** By unreachable node: the peer that relays RPCs to it. */
+  readonly #relays = new Map<NodeId, NodeId>();
   /** The partitions that this node leads, keyed by `<topic id>-<partition>`. */
   readonly #led = new Map<string, Leadership>();
   #unannounced: Leadership[] = [];
@@ -88,6 +90,27 @@ export class ClusterView {
   /** The unreachable nodes, with their last known endpoints. */
   get down(): readonly NodeDescription[] {
     return this.#others.filter((id) => !this.#peers.isUp(id)).map((id) => this.#nodes.get(id)!);
+  }
+
+  get upPeers(): readonly NodeId[] {
+    return this.#others.filter((id) => this.#peers.isUp(id));
+  }
+
+  /** The peer through which RPCs reach `node`. Null if the node is directly reachable, or not at all. */
+  relayOf(node: NodeId): NodeId | null {
+    const via = this.#relays.get(node);
+    return via !== undefined && !this.isUp(node) && this.isUp(via) ? via : null;
+  }
+
+  setRelay(node: NodeId, via: NodeId | null): void {
+    if (via === null) this.#relays.delete(node);
+    else this.#relays.set(node, via);
+  }
+
+  /** Returns the partition's leader if it is reachable only through a relay. */
+  relayedLeaderOf(topicId: string, partition: PartitionId): LeaderHint | null {
+    const leader = this.#leaders.get(partitionName(topicId, partition));
+    return leader !== undefined && this.relayOf(leader.node) !== null ? leader : null;
   }
 
   isUp(node: NodeId): boolean {
@@ -165,9 +188,14 @@ export class ClusterView {
     }
   }
 
+  /** The announcement of this node's complete state. */
+  get fullState(): Uint8Array {
+    return this.#encode([...this.#led.values()], []);
+  }
+
   /** Sends this node's complete state to a peer. */
   sendFullState(to: NodeId): void {
-    this.#send(to, [...this.#led.values()]);
+    this.#peers.send(to, [this.fullState]);
   }
 
   /** Returns false if the frame is not an announcement. */
@@ -194,6 +222,10 @@ export class ClusterView {
   }
 
   #send(to: NodeId, leads: readonly Leadership[], resigned: readonly Leadership[] = []): void {
+    this.#peers.send(to, [this.#encode(leads, resigned)]);
+  }
+
+  #encode(leads: readonly Leadership[], resigned: readonly Leadership[]): Uint8Array {
     const { host, port, http, listeners } = this.#nodes.get(this.#node) ?? {};
     const node = host === undefined ? null : { host, port: port!, http: http!, ...(listeners && { listeners }) };
     const rack = this.#racks.get(this.#node) ?? null;
@@ -205,7 +237,7 @@ export class ClusterView {
       isStopping: this.#stopping.has(this.#node),
       isDiskStalled: this.#stalled.has(this.#node),
     };
-    this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(announcement))]);
+    return new TextEncoder().encode(JSON.stringify(announcement));
   }
 
   #recordLeaders(node: NodeId, leads: readonly Leadership[]): void {

@@ -47,6 +47,8 @@ export interface CommitPolicy {
   readonly leaderMessages?: number;
   /** How long ago this replica last was the leader or heard from one. */
   readonly leaderlessMs?: number;
+  /** Leader only: names the full or failed disks that prevent a quorum, or null. Absent if there is no other replica. */
+  readonly quorumObstacle?: string | null;
   /** False for a learner, which replicates the log but does not count toward a quorum. */
   readonly isVoter?: boolean;
   /** See `Replica`. */

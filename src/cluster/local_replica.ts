@@ -16,6 +16,7 @@ import type { PartitionLog } from "../storage/partition_log.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
+import { CommitDeadline } from "./commit_deadline.ts";
 import { type CommitPolicy, LocalCommit, type PartitionMembers } from "./commit_policy.ts";
 import type { RemoteLog } from "./remote_log.ts";
 import {
@@ -64,6 +65,8 @@ export class LocalReplica implements Replica, LogListener {
   readonly compaction: ReplicaCompaction | null;
   readonly scrubbing: Scrubbing | null;
   remote: RemoteLog | null = null;
+  lateCommits = 0;
+  readonly #deadline: CommitDeadline;
   readonly #createRemoteLog: LocalReplicaOptions["createRemoteLog"];
   readonly #log: PartitionLog;
   readonly #clock: Clock;
@@ -86,6 +89,13 @@ export class LocalReplica implements Replica, LogListener {
     this.#clock = options.clock;
     this.#flushIntervalMs = options.flushIntervalMs;
     this.#settings = options.settings;
+    this.#deadline = new CommitDeadline({
+      name: `${this.topic}-${this.partition}`,
+      clock: options.clock,
+      progress: () => this.#awaitedOffset,
+      obstacle: () => this.#policy.quorumObstacle ?? null,
+      onExpired: (reason) => this.#expire(reason),
+    });
     log.owner = this;
     this.#join = options.join ?? (() => null);
     this.#policy = options.commitPolicy ?? new LocalCommit(options.node, log, () => this.#settings.durability);
@@ -181,8 +191,8 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   waitForCapacity(): Promise<void> | null {
-    // The append fails on a follower, and the caller must not wait for a stalled disk to find that out.
-    if (!this.isLeader) return null;
+    // The append will fail, and the caller must not wait for a stalled disk to find that out.
+    if (!this.isLeader || this.#deadline.rejection !== null) return null;
     if (this.#capacityWaiters.length === 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax) return null;
     if (this.#capacityWaiters.length >= LIMITS.produceWaitsMax) {
       return Promise.reject(
@@ -193,7 +203,10 @@ export class LocalReplica implements Replica, LogListener {
         ),
       );
     }
-    return new Promise((resolve, reject) => this.#capacityWaiters.push({ first: 0, endOffset: 0, resolve, reject }));
+    return new Promise((resolve, reject) => {
+      this.#capacityWaiters.push({ first: 0, endOffset: 0, resolve, reject });
+      this.#deadline.start();
+    });
   }
 
   append(batches: readonly RecordBatch[], { epoch: expected }: AppendOptions = {}): ReplicaAppend {
@@ -209,6 +222,8 @@ export class LocalReplica implements Replica, LogListener {
     if (original !== null) {
       return { first: original.baseOffset, acknowledged: this.#waitForOriginal(original), original };
     }
+    const { rejection } = this.#deadline;
+    if (rejection !== null) throw rejection;
     const first = this.#log.endOffset;
     let endOffset = first;
     for (const batch of batches) endOffset = this.#log.appendAsLeader(batch, epoch).endOffset;
@@ -218,6 +233,7 @@ export class LocalReplica implements Replica, LogListener {
     if (this.#settings.durability === "fsync") this.#log.requestSync();
     else if (this.#settings.durability === "interval") this.#scheduleFlush();
     this.#policy.logAdvanced();
+    this.#deadline.start();
     return { first, acknowledged };
   }
 
@@ -351,6 +367,7 @@ export class LocalReplica implements Replica, LogListener {
     this.#flushTimer?.();
     this.#flushTimer = null;
     this.#idleTimer?.();
+    this.#deadline.reset();
     // Pending appends are still written and acknowledged, so a shutdown loses nothing that the log can store.
     try {
       await this.#log.close();
@@ -380,6 +397,9 @@ export class LocalReplica implements Replica, LogListener {
     this.#waiters.splice(0, settled);
     this.#checkpointWhenIdle();
     this.#notify();
+    if (!this.#deadline.unblock(committedOffset)) return;
+    this.lateCommits += 1;
+    this.#notifyRoleChange();
   }
 
   onWriteRejected(error: SentinelError): void {
@@ -424,6 +444,7 @@ export class LocalReplica implements Replica, LogListener {
   #subscribeToPolicy(): void {
     this.#policy.onRole = () => this.#notifyRoleChange();
     this.#policy.onLeadershipLost = (error) => {
+      this.#deadline.reset();
       this.#reject(this.#waiters, error);
       for (const waiter of this.#capacityWaiters.splice(0)) waiter.resolve();
     };
@@ -466,7 +487,21 @@ export class LocalReplica implements Replica, LogListener {
       let at = this.#waiters.length;
       while (at > 0 && this.#waiters[at - 1]!.endOffset > endOffset) at -= 1;
       this.#waiters.splice(at, 0, { first, endOffset, resolve, reject });
+      this.#deadline.start();
     });
+  }
+
+  /** Null without replication, where an append either fails or has nowhere else to go. */
+  get #awaitedOffset(): Offset | null {
+    if (this.#policy instanceof LocalCommit) return null;
+    if (this.#waiters.length > 0) return this.#log.committedOffset;
+    return this.#capacityWaiters.length > 0 ? this.#log.writtenOffset : null;
+  }
+
+  #expire(reason: string): void {
+    if (this.#log.endOffset > this.#log.committedOffset) this.#deadline.block(this.#log.endOffset, reason);
+    this.#reject(this.#waiters, new SentinelError("timed_out", reason, { details: { outcome: "unknown" } }));
+    this.#reject(this.#capacityWaiters, new SentinelError("storage_error", reason));
   }
 
   #scheduleFlush(): void {

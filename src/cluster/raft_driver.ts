@@ -275,6 +275,14 @@ class GroupMember implements CommitPolicy {
     return this.isLeader ? 0 : this.#options.clock.monotonicMs() - this.#leaderContactMs;
   }
 
+  get quorumObstacle(): string | null {
+    const { voters, isFull } = this.#raftLog;
+    const replicas = [{ replica: this.#me, isFull }, ...this.#group.followers];
+    const full = replicas.filter(({ replica, isFull }) => isFull && isIn(voters, replica));
+    if (isMajority(voters.length - full.length, voters.length)) return null;
+    return `the disk is full or has failed on node ${full.map(({ replica }) => replica.node).join(", node ")}`;
+  }
+
   #isDiskStalled(node: NodeId): boolean {
     return this.#options.isDiskStalled?.(node) ?? false;
   }
@@ -350,7 +358,7 @@ class GroupMember implements CommitPolicy {
       throw new SentinelError("not_leader", `This node is not the leader of ${this.#name}`);
     }
     const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
-    const confirmed = waiters.until(() => isConfirmed(round));
+    const confirmed = waiters.until(() => isConfirmed(round), this.#options.clock.monotonicMs());
     this.#apply(() => {});
     await confirmed;
   }
@@ -377,6 +385,8 @@ class GroupMember implements CommitPolicy {
     if (this.#log.isFull) this.#handleFullDisk();
     if (this.isLeader) this.#leaderContactMs = nowMs;
     if (this.#group.role === "leader" && this.#raftLog.health === "stalled") this.#handleStalledDisk(nowMs);
+    this.#trims.expire(nowMs, this.#name);
+    this.#confirmations.expire(nowMs, this.#name);
     // Heartbeat replies carry the followers' log start offsets, which pending trims wait for.
     if (!this.#trims.isEmpty) this.#apply(() => void this.#group.confirmLeadership(nowMs));
     const isUnblocked = this.#blockedFollower !== null && this.#options.peers.hasCapacity(this.#blockedFollower);
@@ -838,6 +848,7 @@ function electionDeadlineMs(clock: Clock): number {
 
 interface QuorumWaiter {
   readonly isConfirmed: () => boolean;
+  readonly startedMs: number;
   readonly resolve: () => void;
   readonly reject: (error: SentinelError) => void;
 }
@@ -851,12 +862,19 @@ class QuorumWaiters {
   }
 
   /** Resolves at the first `settle` call at which this waiter and all earlier ones are confirmed. */
-  until(isConfirmed: () => boolean): Promise<void> {
-    return new Promise((resolve, reject) => this.#waiters.push({ isConfirmed, resolve, reject }));
+  until(isConfirmed: () => boolean, startedMs: number): Promise<void> {
+    return new Promise((resolve, reject) => this.#waiters.push({ isConfirmed, startedMs, resolve, reject }));
   }
 
   settle(): void {
     while (this.#waiters[0]?.isConfirmed()) this.#waiters.shift()!.resolve();
+  }
+
+  expire(nowMs: number, partition: string): void {
+    while (nowMs - (this.#waiters[0]?.startedMs ?? nowMs) >= LIMITS.commitWaitMsMax) {
+      const detail = `No quorum of ${partition} confirmed the request within ${LIMITS.commitWaitMsMax} ms`;
+      this.#waiters.shift()!.reject(new SentinelError("timed_out", detail, { details: { outcome: "unknown" } }));
+    }
   }
 
   fail(error: SentinelError): void {

@@ -95,6 +95,11 @@ export interface Replica {
    */
   waitForCapacity(): Promise<void> | null;
   /**
+   * Increases when appends that had timed out are committed after all, and `onRole` is then notified. State that was
+   * derived from the results of appends must be reloaded from the log.
+   */
+  readonly lateCommits?: number;
+  /**
    * Appends the batches at contiguous offsets. If the log throws, nothing is appended.
    *
    * A batch with a producer id must be appended by itself, and its sequence is validated first. A duplicate is not

@@ -12,7 +12,7 @@ import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts
 import type { NodeId, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
-import type { Clock } from "../platform/clock.ts";
+import type { Cancel, Clock } from "../platform/clock.ts";
 import { isRecordsDecodeError, readRecords } from "../records/read_records.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
@@ -51,6 +51,8 @@ interface AppliedWaiter {
   readonly offset: Offset;
   readonly resolve: () => void;
   readonly reject: (error: SentinelError) => void;
+  /** Cancels the timeout. */
+  readonly cancel: Cancel;
 }
 
 export class MetadataLog {
@@ -178,11 +180,19 @@ export class MetadataLog {
     return this.#partition.members ?? null;
   }
 
-  /** Resolves when every record below `offset` has been applied. */
-  whenApplied(offset: Offset): Promise<void> {
+  /** Resolves when every record below `offset` has been applied. Fails with `timed_out` after `timeoutMs`. */
+  whenApplied(offset: Offset, timeoutMs: number = LIMITS.metadataApplyMsMax): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (offset <= this.appliedOffset) return Promise.resolve();
-    return new Promise((resolve, reject) => this.#waiters.push({ offset, resolve, reject }));
+    return new Promise((resolve, reject) => {
+      const cancel = timeoutMs === Infinity ? () => {} : this.#clock.after(timeoutMs, () => {
+        this.#waiters = this.#waiters.filter((other) => other !== waiter);
+        const detail = `This node did not apply the metadata up to offset ${offset} within ${timeoutMs} ms`;
+        reject(new SentinelError("timed_out", detail, { details: { outcome: "unknown" } }));
+      });
+      const waiter = { offset, resolve, reject, cancel };
+      this.#waiters.push(waiter);
+    });
   }
 
   /** Applies cached records synchronously, and records that need a disk read asynchronously. */
@@ -243,7 +253,11 @@ export class MetadataLog {
     const { appliedOffset } = this;
     const waiters = this.#waiters;
     this.#waiters = waiters.filter(({ offset }) => offset > appliedOffset);
-    for (const { offset, resolve } of waiters) if (offset <= appliedOffset) resolve();
+    for (const { offset, resolve, cancel } of waiters) {
+      if (offset > appliedOffset) continue;
+      cancel();
+      resolve();
+    }
     this.#maybeSnapshot();
   }
 
@@ -274,7 +288,10 @@ export class MetadataLog {
     if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
     if (this.#partition.isCorrupt === true) return void (this.#awaitsRebuild = true);
     const error = this.#failure = asSentinelError(thrown);
-    for (const { reject } of this.#waiters.splice(0)) reject(error);
+    for (const { reject, cancel } of this.#waiters.splice(0)) {
+      cancel();
+      reject(error);
+    }
   }
 
   /**

@@ -12,6 +12,7 @@ import { LIMITS } from "../base/limits.ts";
 import { NonLocalReplica, OfflineReplica } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { isSoleVoter } from "../cluster/vote_store.ts";
+import { isTransient } from "../storage/write_errors.ts";
 import type { Clock } from "../platform/clock.ts";
 import { inParallel, KeyedMutex } from "../base/async.ts";
 import { partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError, tryStorageWork } from "./replica_files.ts";
@@ -335,7 +336,7 @@ export class ReplicaReconciler {
     if (topic === undefined || this.#files.stopped !== null) return;
     const isSettled = topic.replicas.every((replica, partition) => {
       const plan = this.#planOf(topic.entry, partition);
-      return plan === "none" || (plan === "open" && !(replica instanceof NonLocalReplica));
+      return plan === "none" || (plan === "open" && !needsOpening(replica));
     });
     if (isSettled) return;
     this.#topicLocks.enqueue(name, async () => {
@@ -348,13 +349,13 @@ export class ReplicaReconciler {
   }
 
   /**
-   * Removes, creates and opens replicas. Returns false if work remains. Replicas that could not be created are offline
-   * until a retry succeeds.
+   * Removes, creates and opens replicas. Returns false if work remains. Replicas that could not be created or opened
+   * are offline until a retry succeeds.
    */
   async #settle(topic: Topic): Promise<boolean> {
     const { entry, replicas, settings } = topic;
     let isComplete = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
-    const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof NonLocalReplica);
+    const closed = this.#planned(entry, "open").filter((partition) => needsOpening(replicas[partition]!));
     const missing = this.#planned(entry, "create");
     const failure = await this.#create(entry, missing);
     for (const partition of this.#planned(entry, "rebuild")) {
@@ -376,7 +377,7 @@ export class ReplicaReconciler {
       const reason = new SentinelError("unknown_topic", `The topic ${entry.name} no longer exists`);
       await closeAll([...opened.values()], reason);
     }
-    return isComplete && failure === null;
+    return isComplete && failure === null && ![...opened.values()].some(needsOpening);
   }
 
   /** Creates all of these replicas and returns null, or creates none and returns the error. */
@@ -458,7 +459,7 @@ export class ReplicaReconciler {
     const { metadata, state, onError } = this.#options;
     const { promise: stop } = this.#stop;
     // Metadata that cannot be read never become current.
-    await Promise.race([metadata.whenApplied(state.metadataOffset).catch(() => stop), stop]);
+    await Promise.race([metadata.whenApplied(state.metadataOffset, Infinity).catch(() => stop), stop]);
     if (this.#files.stopped !== null) return;
     await tryStorageWork(async () => {
       for (const name of await this.#cleanUp()) {
@@ -471,6 +472,10 @@ export class ReplicaReconciler {
 /** The log message for a quarantined directory. */
 export function strayDirectoryMessage(name: string): string {
   return `Quarantined the stray directory ${name}: it belongs to no topic of this broker`;
+}
+
+function needsOpening(replica: Replica): boolean {
+  return replica instanceof NonLocalReplica || (replica instanceof OfflineReplica && isTransient(replica.failure));
 }
 
 function configure(replica: Replica, { entry, settings }: Topic): void {

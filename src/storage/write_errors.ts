@@ -1,10 +1,18 @@
 /** Classifies and wraps the write errors of a log. */
 import { AssertionError } from "../base/assert.ts";
-import { isPlatformError, SentinelError } from "../base/errors.ts";
+import { isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
 
 /** Whether the disk is full or the process is out of file descriptors. The operation may succeed later. */
 export function isFull(thrown: unknown): boolean {
   return isPlatformError(thrown, "no_space") || isPlatformError(thrown, "too_many_open_files");
+}
+
+/** Whether opening a log failed for a reason that can pass. A failed fsync never does: the file's content is unknown. */
+export function isTransient(thrown: unknown): boolean {
+  if (thrown instanceof SentinelError) return isTransient(thrown.cause);
+  if (!(thrown instanceof PlatformError)) return false;
+  if (thrown.code === "no_space") return !thrown.operation.startsWith("sync");
+  return thrown.code === "too_many_open_files" || thrown.code === "permission_denied";
 }
 
 /** Runs an optional write and ignores a full disk. The next append reports that condition. */

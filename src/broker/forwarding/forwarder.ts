@@ -57,6 +57,8 @@ export interface ForwarderOptions {
   readonly peers: Pick<Peers, "call"> | null;
   readonly metadata: Pick<MetadataLog, "appliedOffset" | "whenApplied">;
   readonly view?: Pick<ClusterView, "nodes" | "down"> | undefined;
+  /** See `ClusterMember.isCutOff`. */
+  readonly isCutOff?: () => boolean;
   readonly clock: Clock;
   /** The methods by their name on the wire. */
   readonly methods: ReadonlyMap<string, RpcMethod>;
@@ -83,7 +85,8 @@ export class Forwarder {
    * Calls the target, and retries on its successors until one of them completes or rejects the request. Canceling the
    * result ends a long poll, on whichever node it is waiting.
    *
-   * Fails with `not_leader` if no node accepts the request within `forwardTimeoutMs`. Fails with `timed_out` and the
+   * Fails with `not_leader` if no node accepts the request within `forwardTimeoutMs`, or at once if this node is
+   * cut off and knows no target. Fails with `timed_out` and the
    * detail `outcome: "unknown"` if the response was lost and the request cannot be retried.
    */
   forward(target: RouteTarget, method: string, args: readonly unknown[], options: ForwardOptions): Pending<unknown> {
@@ -109,6 +112,7 @@ export class Forwarder {
     const { clock, peers } = this.#options;
     if (peers === null) return await attempt(this.node, 0);
     const deadlineMs = clock.monotonicMs() + LIMITS.forwardTimeoutMs;
+    let lost: Error | null = null;
     while (true) {
       const node = target.node();
       let reason = `${target.name} has no leader`;
@@ -120,10 +124,14 @@ export class Forwarder {
           const areArgumentsUsed = keepsArguments && node === this.node;
           if (isUnknown && (!idempotent || areArgumentsUsed)) throw unknownOutcome(thrown as Error);
           if (!isUnknown && !isWrongNode(thrown)) throw thrown;
+          if (isUnknown) lost = thrown as Error;
           reason = (thrown as Error).message;
         }
       }
-      if (this.isClosed || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(reason);
+      const isHopeless = this.isClosed || (node === null && this.#options.isCutOff?.() === true);
+      if (isHopeless || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) {
+        throw lost === null ? this.unavailable(reason) : unknownOutcome(lost);
+      }
       await this.backOff();
     }
   }
@@ -210,14 +218,11 @@ export class Forwarder {
 
   /** Returns whether this node applies every metadata record before `offset` within the timeout. */
   async #waitForMetadata(offset: Offset, timeoutMs: number): Promise<boolean> {
-    const { metadata, clock } = this.#options;
+    const { metadata } = this.#options;
     if (offset <= metadata.appliedOffset) return true;
-    return await new Promise<boolean>((resolve, reject) => {
-      const cancel = clock.after(timeoutMs, () => resolve(false));
-      metadata.whenApplied(offset).then(() => {
-        cancel();
-        resolve(true);
-      }, reject);
+    return await metadata.whenApplied(offset, timeoutMs).then(() => true, (thrown: unknown) => {
+      if (thrown instanceof SentinelError && thrown.code === "timed_out") return false;
+      throw thrown;
     });
   }
 }

@@ -1,7 +1,7 @@
 /**
  * One partition of an internal topic and the state machine built from it. The state is in memory only while this node
  * leads the partition, and is reloaded for each epoch, because a new epoch may lack the last records of the previous
- * one.
+ * one. It is also reloaded when appends that had timed out are committed after all.
  *
  * Startup and failover both load the records in the background. A role change unloads the state machine immediately,
  * even during a load.
@@ -29,6 +29,7 @@ export interface CoordinatorShardOptions<R, M> extends Omit<InternalLogOptions<R
 /** The state machine of one leader epoch. */
 interface Term<M> {
   readonly epoch: Epoch;
+  readonly lateCommits: number | undefined;
   readonly machine: M;
   /** Why the state machine cannot serve requests, or null. */
   error: ErrorCode | null;
@@ -72,8 +73,8 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   readonly #onRoleChange = (): void => {
-    const { isLeader, epoch } = this.replica;
-    if (isLeader && this.#term?.epoch === epoch) return;
+    const { isLeader, epoch, lateCommits } = this.replica;
+    if (isLeader && this.#term?.epoch === epoch && this.#term.lateCommits === lateCommits) return;
     this.#unload();
     if (isLeader) this.#loading = this.#load(epoch);
   };
@@ -86,7 +87,8 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
 
   async #load(epoch: Epoch): Promise<void> {
     const log = new InternalLog({ ...this.#options, epoch });
-    const term: Term<M> = { epoch, machine: this.#options.createStateMachine(log), error: "coordinator_loading" };
+    const machine = this.#options.createStateMachine(log);
+    const term: Term<M> = { epoch, lateCommits: this.replica.lateCommits, machine, error: "coordinator_loading" };
     this.#term = term;
     const current = (): M => {
       if (this.#term !== term) {

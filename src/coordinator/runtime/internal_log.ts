@@ -42,10 +42,12 @@ interface QueuedAppend {
 export class InternalLog<R> {
   readonly #options: InternalLogOptions<R>;
   readonly #queue: QueuedAppend[] = [];
+  readonly #lateCommits: number | undefined;
   #isDraining = false;
 
   constructor(options: InternalLogOptions<R>) {
     this.#options = options;
+    this.#lateCommits = options.replica.lateCommits;
   }
 
   /**
@@ -105,6 +107,10 @@ export class InternalLog<R> {
 
   async #appendNow(batch: RecordBatch): Promise<void> {
     const { replica, epoch } = this.#options;
+    // The epoch does not fence a state machine that was replaced within it.
+    if (replica.lateCommits !== this.#lateCommits) {
+      throw new SentinelError("not_leader", `The coordinator of ${this.#name} was reloaded`);
+    }
     await replica.append([batch], { epoch }).acknowledged;
   }
 

@@ -1,0 +1,106 @@
+/** Nodes that are running but cannot work: full disks, exhausted file descriptors and broken links. */
+import { deepEqual, equal, ok, rejects } from "node:assert/strict";
+import { test } from "node:test";
+import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
+import { LIMITS } from "../../src/base/limits.ts";
+import type { Operation } from "../storage/faulty_disk.ts";
+import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
+
+/** Starts three nodes. Node 1 is the controller, and node 2 leads `orders`. */
+async function start() {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
+  await world.done(nodes[1].broker.routed.createTopic("orders", { assignment: [[2, 3, 1]] }));
+  await world.send(nodes[1], "orders", "one");
+  const elapsedMs = async (work: () => Promise<unknown>): Promise<number> => {
+    const startedUs = world.scheduler.nowUs;
+    await work();
+    return (world.scheduler.nowUs - startedUs) / 1_000;
+  };
+  const cut = (one: string, other: string): void => {
+    world.networks.block(one, other);
+    world.networks.block(other, one);
+  };
+  return { world, nodes, all: [nodes[1], nodes[2], nodes[3]], elapsedMs, cut };
+}
+
+function failAll({ disk }: OperatedNode, operation: Operation, code: PlatformErrorCode, part = "/data"): void {
+  disk.before = (effect) => {
+    if (effect.operation === operation && effect.path.includes(part)) {
+      throw new PlatformError(code, operation, effect.path);
+    }
+  };
+}
+
+function heal(nodes: readonly OperatedNode[]): void {
+  for (const { disk } of nodes) disk.before = () => {};
+}
+
+test("an append times out if all disks are full, and later appends are rejected until it commits", async () => {
+  const { world, nodes, all, elapsedMs } = await start();
+  for (const node of all) failAll(node, "write", "no_space");
+  const message = /the disk is full or has failed on node 2, node/;
+  const unknown = { code: "timed_out", details: { outcome: "unknown" }, message };
+  ok(await elapsedMs(() => rejects(world.send(nodes[1], "orders", "two"), unknown)) < 5_000);
+  ok(await elapsedMs(() => rejects(world.send(nodes[1], "orders", "never"), { code: "storage_error", message })) < 500);
+  heal(all);
+  await world.pass(1_000);
+  await world.send(nodes[1], "orders", "three");
+  deepEqual(await world.read(nodes[1], "orders"), ["one", "two", "three"]);
+});
+
+test("a topic whose creation timed out is not created twice", async () => {
+  const { world, nodes, all } = await start();
+  const create = () => world.done(nodes[1].broker.routed.createTopic("late", {}));
+  for (const node of all) failAll(node, "write", "no_space");
+  await rejects(create(), { code: "timed_out" });
+  await rejects(create(), { code: "storage_error" });
+  heal(all);
+  await world.until(() => all.every(({ broker }) => broker.describeTopic("late") !== null), "the topic");
+  await world.done(nodes[1].broker.routed.createTopic("next", {}));
+});
+
+test("deleting records times out if no quorum can store the new start offset", async () => {
+  const { world, nodes, all } = await start();
+  for (const node of all) failAll(node, "write", "no_space");
+  await rejects(world.done(nodes[2].broker.deleteRecordsBefore("orders", 0, 1)), { code: "timed_out" });
+});
+
+for (
+  const [operation, code, isRetried] of [["open", "too_many_open_files", true], ["sync", "no_space", false]] as const
+) {
+  test(`a replica whose ${operation} failed with ${code} is ${isRetried ? "" : "not "}opened again`, async () => {
+    const { world, nodes } = await start();
+    const disk = world.crash(nodes[3]);
+    failAll({ ...nodes[3], disk }, operation, code, "/orders-0/0");
+    const node = await world.serve("n3", "n1,n2,n3", disk);
+    const isOpen = (): boolean => node.broker.describeTopic("orders")!.partitions[0]!.leader === 2;
+    equal(isOpen(), false);
+    heal([node]);
+    await world.pass(2 * LIMITS.replicaRetryMs);
+    equal(isOpen(), isRetried);
+  });
+}
+
+test("requests go around one broken link, and only a node without a controller is unready", async () => {
+  const { world, nodes, all, cut, elapsedMs } = await start();
+  cut("n1", "n2");
+  await world.pass(12_000);
+  deepEqual(all.map(({ broker }) => broker.isReady), [true, false, true]);
+  ok(await elapsedMs(() => world.send(nodes[1], "orders", "two")) < 1_000);
+  deepEqual(await world.read(nodes[1], "orders"), ["one", "two"]);
+});
+
+test("an isolated controller becomes unready and fails fast, while the others stay ready", async () => {
+  const { world, nodes, cut, elapsedMs } = await start();
+  cut("n1", "n2");
+  cut("n1", "n3");
+  await world.until(() => {
+    ok(nodes[2].broker.isReady && nodes[3].broker.isReady);
+    return !nodes[1].broker.isReady;
+  }, "node 1 to become unready");
+  ok(await elapsedMs(() => rejects(world.send(nodes[1], "orders", "two"), { code: "not_leader" })) < 1_000);
+  world.networks.unblockAll();
+  await world.ready(nodes[1]);
+  await world.send(nodes[1], "orders", "three");
+});
