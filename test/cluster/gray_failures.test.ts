@@ -24,7 +24,7 @@ async function start() {
   return { world, nodes, all: [nodes[1], nodes[2], nodes[3]], elapsedMs, cut };
 }
 
-function failAll({ disk }: OperatedNode, operation: Operation, code: PlatformErrorCode, part = "/data"): void {
+function failAll({ disk }: OperatedNode, operation: Operation, code: PlatformErrorCode, part = ".log"): void {
   disk.before = (effect) => {
     if (effect.operation === operation && effect.path.includes(part)) {
       throw new PlatformError(code, operation, effect.path);
@@ -74,11 +74,14 @@ for (
     const disk = world.crash(nodes[3]);
     failAll({ ...nodes[3], disk }, operation, code, "/orders-0/0");
     const node = await world.serve("n3", "n1,n2,n3", disk);
-    const isOpen = (): boolean => node.broker.describeTopic("orders")!.partitions[0]!.leader === 2;
-    equal(isOpen(), false);
+    const segment = () => disk.bytesOf(`/data/orders-0/${"0".repeat(20)}.log`);
+    const hasReplicated = (): boolean => new TextDecoder().decode(segment()).includes("second");
+    await world.send(nodes[1], "orders", "second");
+    await world.pass(2 * LIMITS.replicaRetryMs);
+    equal(hasReplicated(), false);
     heal([node]);
     await world.pass(2 * LIMITS.replicaRetryMs);
-    equal(isOpen(), isRetried);
+    equal(hasReplicated(), isRetried);
   });
 }
 
