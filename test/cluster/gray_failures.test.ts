@@ -62,7 +62,7 @@ test("a topic whose creation timed out is not created twice", async () => {
 
 test("deleting records times out if no quorum can store the new start offset", async () => {
   const { world, nodes, all } = await start();
-  for (const node of all) failAll(node, "write", "no_space");
+  for (const node of all) failAll(node, "write", "no_space", "/data");
   await rejects(world.done(nodes[2].broker.deleteRecordsBefore("orders", 0, 1)), { code: "timed_out" });
 });
 

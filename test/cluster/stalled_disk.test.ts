@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, notEqual, ok } from "node:assert/strict";
+import { deepEqual, equal, match, notEqual, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { DiskMonitor } from "../../src/cluster/disk_monitor.ts";
@@ -47,7 +47,8 @@ for (const [name, matches] of Object.entries(STALLS)) {
 
     resume();
     await world.until(() => nodes[1].broker.isReady && leaderOf(nodes[2]) === 1, "node 1 to lead again");
-    deepEqual(await world.read(nodes[1], "orders"), ["one", "two", "three"]);
+    await world.send(nodes[2], "orders", "four");
+    deepEqual(await world.read(nodes[1], "orders"), ["one", "two", "three", "four"]);
   });
 }
 
@@ -64,8 +65,7 @@ for (const count of [2, 3]) {
   test(`a leader stays and serves reads while ${count} of 3 disks are stalled`, async () => {
     const { world, nodes, all } = await start();
     const resumes = all.slice(0, count).map((node) => stall(node));
-    const sent = world.send(nodes[1], "orders", "two").catch(() => {});
-    await sent;
+    await rejects(world.send(nodes[1], "orders", "two"), { code: "timed_out", details: { outcome: "unknown" } });
     deepEqual(all.map(leaderOf), [1, 1, 1]);
     deepEqual(await world.read(nodes[1], "orders"), ["one"]);
     for (const resume of resumes) resume();

@@ -27,7 +27,11 @@ function open(responses: (Error | { readonly value: unknown })[] = []) {
   const metadata = {
     appliedOffset: 10,
     waiting: [] as (() => void)[],
-    whenApplied: () => new Promise<void>((resolve) => void metadata.waiting.push(resolve)),
+    whenApplied: (_: number, timeoutMs = 0) =>
+      new Promise<void>((resolve, reject) => {
+        metadata.waiting.push(resolve);
+        clock.after(timeoutMs, () => reject(new SentinelError("timed_out", "The metadata was not applied")));
+      }),
   };
   const peers = {
     call: (node: number) => {
