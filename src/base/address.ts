@@ -35,3 +35,8 @@ export function peerAddressOf({ host, port }: Address): Address {
 export function clientAddressOf({ host, port }: Address): Address {
   return { host, port: port - PEER_PORT_OFFSET };
 }
+
+/** Compares host names as text. Null is equal to nothing. */
+export function isSameAddress(one: Address | null, other: Address | null): boolean {
+  return one !== null && other !== null && one.host === other.host && one.port === other.port;
+}

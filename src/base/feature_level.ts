@@ -14,6 +14,7 @@ export const FEATURE_LEVEL_MAX = 1;
  * would mishandle. Never change the level of a feature that has been released.
  */
 export const FEATURES = {
+  addressChanges: 1,
   dynamicBrokerConfigs: 1,
   largeMessageLimit: 1,
   metadataObservers: 1,

@@ -678,6 +678,13 @@ export const LIMITS = {
   ownerRetryMs: 25,
   /** How long a node waits to receive a metadata change that another node has already applied. */
   metadataLagMsMax: 1_000,
+  /** How often a node probes `--cluster` while it or a peer may have moved. Each probe costs a TLS handshake. */
+  addressCheckMs: 2_000,
+  /**
+   * A second process of a node is told to exit if the first one is still up after this long. It exceeds `peerUpMsMax`,
+   * because a process that has lost power appears to be up for that long.
+   */
+  duplicateNodeMs: 6_000,
   /** How often a bootstrapping node probes the other nodes. */
   bootstrapProbeMs: 200,
   /**

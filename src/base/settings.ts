@@ -251,6 +251,12 @@ export const SETTINGS = z.object({
     valueName: "LEVEL",
     help: "Keep the cluster at or below this feature level during an upgrade, so that it can still be rolled back",
   }),
+  allowMismatch: flag(z.array(choice(["partitioner", "durability", "bucket"])).default([]), {
+    valueName: "FLAG",
+    isList: true,
+    help:
+      "Stay ready although partitioner, durability or bucket differs from other nodes, to change it one node at a time (repeatable)",
+  }),
   tlsCert: flag(text().min(1, NOT_EMPTY).optional(), {
     valueName: "FILE",
     help: "Enable TLS on the Kafka and HTTP ports with this certificate chain (PEM). Reloaded when the file changes",

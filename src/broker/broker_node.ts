@@ -200,6 +200,7 @@ export class BrokerNode {
     if (!this.#isServing) return [SHUTTING_DOWN];
     const reasons = this.#hasCaughtUp ? [] : this.#catchUpReasons();
     this.#hasCaughtUp = reasons.length === 0;
+    reasons.push(...this.member?.identityProblems ?? []);
     if (this.member !== null && this.metadata.failure !== null) {
       reasons.push(`The metadata log is offline: ${this.metadata.failure.message}`);
     }

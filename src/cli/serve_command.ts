@@ -34,6 +34,8 @@ export interface StartHooks {
   readonly shutdownRequested: Promise<void>;
   /** Called at any time if this node is removed from its cluster. */
   readonly removed: (reason: string) => void;
+  /** Called at any time if the process must shut down and exit with an error. */
+  readonly failed: (reason: string) => void;
   dataDirectoryReady(): void;
   loadingSegments(): void;
   /** `highestOffset` is the largest log end offset of all partitions. */
@@ -113,6 +115,7 @@ async function run(
       ...startHooks(output, log, where, () => isRecovered = true),
       shutdownRequested: stop.requested,
       removed: stop.fail,
+      failed: stop.fail,
     });
     await announce(context, settings, { server, startMs, shutdownRequested: stop.requested });
   } catch (thrown) {
@@ -207,7 +210,7 @@ function startHooks(
   log: Log,
   where: string,
   onRecovered: () => void,
-): Omit<StartHooks, "shutdownRequested" | "removed"> {
+): Omit<StartHooks, "shutdownRequested" | "removed" | "failed"> {
   output.line("[INFO] Sentinel Broker Starting…");
   return {
     log,

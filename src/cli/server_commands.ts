@@ -58,6 +58,7 @@ function serverHooks(hooks: StartHooks): ServerHooks {
     log: hooks.log,
     shutdownRequested: hooks.shutdownRequested,
     onRemoved: hooks.removed,
+    onDuplicate: hooks.failed,
     onStep: (step: StartStep) => {
       if (step.step === "directory-ready") {
         hooks.dataDirectoryReady();

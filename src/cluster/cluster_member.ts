@@ -142,12 +142,18 @@ export class ClusterMember {
       },
       onCall,
       onJoin,
+      isMetadataCurrent: () => this.#metadata?.isCurrent === true,
       onConnected: (node) => {
         this.clusterClock.sendTime(node);
         this.view.sendFullState(node);
       },
       onStopped: (node) => this.#driver.nodeStopped(node),
     });
+  }
+
+  /** See `ClusterNode.notReadyReasons`. */
+  get identityProblems(): readonly string[] {
+    return this.#cluster.notReadyReasons?.() ?? [];
   }
 
   /** Whether this node joined an existing cluster, and therefore started without any of its data. */

@@ -28,6 +28,8 @@ export interface Peers {
   isUp(node: NodeId): boolean;
   /** The highest feature level that the node's running process supports, or null if it is not connected. */
   featureLevelOf(node: NodeId): number | null;
+  /** The peer address that the node has announced and at which it responds, or null if there is none. */
+  verifiedAddress?(node: NodeId): Address | null;
 }
 
 /** An empty node that requests to join the cluster. */
@@ -47,6 +49,8 @@ export interface PeerEvents {
   onFrame(from: NodeId, frame: Uint8Array, refCount?: RefCount | null): void;
   /** Handles an RPC request. `cancel` is called when the peer stops waiting. Never fails. */
   onCall(from: NodeId, request: Uint8Array): PendingCall;
+  /** Whether this node's metadata has caught up with a controller since it started. */
+  isMetadataCurrent?(): boolean;
   /** The node has become reachable. */
   onConnected(node: NodeId): void;
   /** The node's process has exited: its connections have closed, and new ones are refused. */
@@ -94,6 +98,8 @@ export interface ClusterNode {
   setNodes(nodes: readonly PeerAddress[], removed?: readonly NodeId[]): void;
   /** Rejects peers that do not support the cluster's feature level from now on. */
   setFeatureLevel?(level: number): void;
+  /** Problems with this node's address or settings, as sentences for an operator. */
+  notReadyReasons?(): readonly string[];
   /** Closes all connections. */
   close(): Promise<void>;
 }

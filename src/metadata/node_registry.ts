@@ -2,7 +2,7 @@
  * The cluster's nodes according to the metadata log: the initial voters, adjusted for nodes that have joined or left
  * since. `NodeController` decides which of them vote on the metadata log.
  */
-import { formatAddress, parseAddress } from "../base/address.ts";
+import { formatAddress, isSameAddress, parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import { type Feature, featureLevelMismatch } from "../base/feature_level.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -69,6 +69,22 @@ export class NodeRegistry {
     });
   }
 
+  /** On the controller, commits the addresses of the nodes that have moved. */
+  storeAddresses(): Promise<void> {
+    return this.#mutex.run(async () => {
+      const { metadata, member } = this.#options;
+      await metadata.whenCurrent();
+      if (!member.isEnabled("addressChanges")) return;
+      const records = [...this.#nodes.values()].flatMap((node) => {
+        const address = member.peers.verifiedAddress?.(node.id) ?? node.address;
+        return isSameAddress(address, node.address)
+          ? []
+          : [{ ...nodeRecord({ ...node, address }), type: "node_address" }];
+      });
+      if (records.length > 0) await metadata.append(records);
+    });
+  }
+
   /** Throws `invalid_request` unless the feature is enabled. `action` completes the sentence "Cannot …". */
   requireFeature(feature: Feature, action: string): void {
     const reason = this.#levels.whyDisabled(feature, this.ids);
@@ -89,7 +105,9 @@ export class NodeRegistry {
     this.#isResetPending = false;
     this.#isChanged = true;
     const id = idOf(record);
-    if (record.type === "node_leaves") this.#leaving.add(id);
+    if (record.type === "node_address") {
+      if (this.#nodes.has(id)) this.#nodes.set(id, { ...this.#nodes.get(id)!, address: nodeOf(record).address });
+    } else if (record.type === "node_leaves") this.#leaving.add(id);
     else if (record.type === "node_gone") {
       this.#leaving.delete(id);
       this.#nodes.delete(id);
@@ -103,7 +121,7 @@ export class NodeRegistry {
 
   /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
   validate(record: MetadataRecord): boolean {
-    if (record.type === "node") nodeOf(record);
+    if (record.type === "node" || record.type === "node_address") nodeOf(record);
     else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
     else return this.#levels.validate(record) || this.racks.validate(record);
     return true;

@@ -53,6 +53,7 @@ import { advertisedAddress, dashboardUrl, HTTP_LIMITS, type ListenerPlan, planne
 import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
+import { StartupListener } from "./startup_listener.ts";
 import { DiskErrorLogger } from "./disk_error_logger.ts";
 
 export type LogLevel = "info" | "warn" | "error";
@@ -70,6 +71,8 @@ export interface ServerHooks {
   readonly shutdownRequested?: Promise<void>;
   /** See `BootstrapHooks.onRemoved`. */
   readonly onRemoved?: (reason: string) => void;
+  /** See `BootstrapHooks.onDuplicate`. */
+  readonly onDuplicate?: (reason: string) => void;
 }
 
 export interface Server {
@@ -109,18 +112,30 @@ export async function startServer(
     hooks.log("warn", `Connections to the listener ${name} are not encrypted, so records can be intercepted`);
   }
   if (settings.cluster === undefined) return await startParts(platform, settings, hooks, null);
-  const node = await join(platform, settings, hooks);
+  const startup = new StartupListener();
+  let [node, parts]: [FormedNode | null, ServerParts | null] = [null, null];
+  const advertise = (): void => parts?.advertise(settingsOfNode(settings, node!));
   try {
-    return await startParts(platform, settingsOfNode(settings, node), hooks, node);
+    await startup.listen(platform, settings, hooks.log);
+    node = await join(platform, settings, {
+      ...hooks,
+      onWaiting: (reason) => startup.reason = reason,
+      onMoved: advertise,
+    });
+    startup.reason = "The node is recovering its logs";
+    parts = await startParts(platform, settingsOfNode(settings, node), hooks, node, () => startup.close());
+    // The node may have found its address in the meantime.
+    advertise();
+    return parts;
   } catch (thrown) {
-    await node.close();
+    await Promise.all([startup.close(), node?.close()]);
     throw thrown;
   }
 }
 
 /** Applies the node ID, and by default advertises this node's own address from `--cluster`. */
-function settingsOfNode(settings: Settings, { directory: { nodeId }, initialVoters }: FormedNode): Settings {
-  const peer = initialVoters.find(({ id }) => id === nodeId)?.address;
+function settingsOfNode(settings: Settings, node: FormedNode): Settings {
+  const [{ nodeId }, peer] = [node.directory, node.ownAddress()];
   // A loopback IP is replaced by the bound address. The name localhost is kept: TLS clients verify the advertised host.
   const isLoopbackIp = peer !== undefined && peer.host !== "localhost" && isLoopbackHost(peer.host);
   if (peer === undefined || (isLoopbackIp && isLoopbackHost(settings.host))) return { ...settings, nodeId };
@@ -132,7 +147,8 @@ async function startParts(
   settings: Settings,
   hooks: ServerHooks,
   node: FormedNode | null,
-): Promise<Server> {
+  beforeListen?: () => Promise<void>,
+): Promise<ServerParts> {
   const { secretFile } = settings;
   const adminPasswords = secretFile === undefined
     ? []
@@ -177,6 +193,7 @@ async function startParts(
     bucket,
   });
   try {
+    await beforeListen?.();
     await parts.listen();
   } catch (thrown) {
     await parts.stop(0);
@@ -272,24 +289,31 @@ class ServerParts implements Server {
   }
 
   async listen(): Promise<void> {
-    const { host, advertise: advertised, nodeId } = this.#settings;
     this.#certificate = await CertificateFiles.open(this.#platform, this.#settings, this.#hooks.log);
     const plans = plannedListeners(this.#settings);
     const shared = {
       fetchSessions: new FetchSessions(this.#platform),
       buffers: this.broker.buffers,
     };
-    const listeners: NamedAddress[] = [];
     for (const plan of plans) {
       const listener = await this.#openBinary(plan, shared);
       this.#binaryListeners.push(listener);
-      if (plan.name === null) continue;
-      this.listeners.set(plan.name, listener.address);
-      listeners.push({ name: plan.name, ...advertisedAddress(plan, listener.address) });
+      if (plan.name !== null) this.listeners.set(plan.name, listener.address);
     }
     this.#hooks.onStep?.({ step: "listening", listener: "binary", address: this.binary });
     this.#httpListener = await this.#openHttp();
     this.#hooks.onStep?.({ step: "listening", listener: "http", address: this.http });
+    this.advertise(this.#settings);
+    this.#cancelTimers.push(this.#eventLoop.start(), this.#history.start());
+  }
+
+  /** Announces the addresses at which clients reach the open listeners. */
+  advertise(settings: Settings): void {
+    const { host, advertise: advertised, nodeId } = settings;
+    const plans = plannedListeners(settings);
+    const listeners = plans.flatMap((plan): NamedAddress[] =>
+      plan.name === null ? [] : [{ name: plan.name, ...advertisedAddress(plan, this.listeners.get(plan.name)!) }]
+    );
     const reached = advertisedAddress(plans[0]!, this.binary);
     const httpHost = advertised === undefined && isLoopbackHost(host) ? "localhost" : reached.host;
     this.broker.setEndpoints({
@@ -301,7 +325,6 @@ class ServerParts implements Server {
         httpHost.includes(":") ? `[${httpHost}]` : httpHost
       }:${this.http.port}`,
     }, this.binary);
-    this.#cancelTimers.push(this.#eventLoop.start(), this.#history.start());
   }
 
   stop(deadlineMs: number): Promise<void> {

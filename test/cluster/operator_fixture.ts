@@ -25,6 +25,7 @@ export class OperatorFixture extends PeerWorld {
     const hooks = {
       log: (_: string, line: string) => void node.lines.push(line),
       onRemoved: (reason: string) => node.failure = reason,
+      onDuplicate: (reason: string) => node.failure = reason,
     };
     const open = async (): Promise<void> => {
       const cluster = list === null

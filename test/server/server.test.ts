@@ -11,6 +11,7 @@ import { startServer } from "../../src/server/server.ts";
 import type { StartStep } from "../../src/server/server.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { currentPlatform } from "../adapters/current.ts";
+import { freeClusterPorts } from "../cluster/free_ports.ts";
 
 const SETTINGS = settingsWith({ data: "/data", port: 0, httpPort: 0, memory: true });
 
@@ -99,4 +100,24 @@ test("Server.stop() is idempotent, completes long polls and closes the listeners
   equal(response.status, 200);
   deepEqual(((await response.json()) as { records: unknown[] }).records, []);
   await rejects(fetch(`${http}/livez`));
+});
+
+test("startServer() serves /livez and /readyz while a node waits for its cluster", async () => {
+  const platform = memoryPlatform();
+  const [port, other, httpPort] = await freeClusterPorts(platform.network, 3) as [number, number, number];
+  const cluster = [port, other].map((port) => ({ host: "127.0.0.1", port }));
+  const [waiting, shutdown] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const hooks = { log: () => waiting.resolve(), shutdownRequested: shutdown.promise };
+  const starting = startServer(platform, { ...SETTINGS, port, httpPort, cluster }, hooks);
+  try {
+    await waiting.promise;
+    const live = await fetch(`http://127.0.0.1:${httpPort}/livez`);
+    deepEqual([live.status, await live.json()], [200, { status: "ok" }]);
+    const ready = await fetch(`http://127.0.0.1:${httpPort}/readyz`);
+    equal(ready.status, 503);
+    ok((await ready.text()).includes(`127.0.0.1:${other + 2} is unreachable`));
+  } finally {
+    shutdown.resolve();
+    await rejects(starting, { code: "shutting_down" });
+  }
 });

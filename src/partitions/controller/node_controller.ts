@@ -165,6 +165,7 @@ export class NodeController {
     try {
       await nodes.raiseFeatureLevel();
       await this.#reconcileVoters();
+      await nodes.storeAddresses();
       await nodes.racks.store(nodes.ids);
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));

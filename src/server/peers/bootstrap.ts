@@ -3,7 +3,7 @@
  * directory. A new node probes all addresses of `--cluster` until it can bootstrap a cluster with them or join theirs.
  * A standalone broker with data becomes a single-node cluster that the others join.
  */
-import { type Address, formatAddress, parseAddress, peerAddressOf } from "../../base/address.ts";
+import { type Address, formatAddress, isSameAddress, parseAddress, peerAddressOf } from "../../base/address.ts";
 import { PlatformError, SentinelError } from "../../base/errors.ts";
 import { randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -19,19 +19,23 @@ import {
   storeMembership,
 } from "../../storage/data_directory.ts";
 import { hasRemoteNodes, isLoopbackHost } from "../listener_validation.ts";
+import { AddressMonitor, ownAddress, type Probed } from "./address_monitor.ts";
 import { PauseAwareClock } from "./pause_aware_clock.ts";
 import {
   type BootstrapInfo,
+  type Greeting,
   identityMessage,
   joinedMessage,
   type NodeIdentity,
   PEER_FRAMES,
+  type ProbeResult,
   rejectionMessage,
   writeMessage,
 } from "./peer_frames.ts";
 import { PeerListener } from "./peer_listener.ts";
 import { dialPeer, openPeerNetwork, type PeerDialing } from "./peer_network.ts";
 import { PeerPool } from "./peer_pool.ts";
+import { SettingsCheck, sharedSettingsOf } from "./shared_settings.ts";
 
 export interface BootstrapHooks {
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
@@ -39,11 +43,19 @@ export interface BootstrapHooks {
   readonly shutdownRequested?: Promise<void>;
   /** Called, possibly repeatedly, if this node was removed from the cluster. The process should exit with `reason`. */
   readonly onRemoved?: (reason: string) => void;
+  /** Called if this process runs on a copy of a running node's data directory. It should exit with `reason`. */
+  readonly onDuplicate?: (reason: string) => void;
+  /** Called with what the node is waiting for before it can be a member of a cluster. */
+  readonly onWaiting?: (reason: string) => void;
+  /** Called if `FormedNode.ownAddress` changes. */
+  readonly onMoved?: () => void;
 }
 
 export interface FormedNode extends ClusterNode {
   /** The bound address of the peer port. */
   readonly peerPort: Address;
+  /** The peer address that reaches this node, or else the one with which it joined. */
+  ownAddress(): Address | undefined;
 }
 
 /**
@@ -76,6 +88,8 @@ function bootstrapInfoOf({ clusterId, founders = [], hasJoined }: DirectoryIdent
   return { clusterId, founders: hasJoined === true ? [] : founders };
 }
 
+type Membership = NonNullable<NodeDirectory["identity"]>;
+
 const BOOTSTRAP_HINT =
   "A new cluster starts once every address in --cluster has responded. To start without a node, remove it from " +
   "--cluster on all other nodes";
@@ -88,6 +102,7 @@ class Bootstrap {
   readonly #addresses: readonly Address[];
   readonly #hooks: BootstrapHooks;
   readonly #featureLevel: number;
+  readonly #sharedSettings: ReturnType<typeof sharedSettingsOf>;
   /** The identity that this node returns to probes. */
   #me: NodeIdentity;
   #pool: PeerPool | null = null;
@@ -98,9 +113,11 @@ class Bootstrap {
     platform: Platform,
     dialing: PeerDialing,
     directory: NodeDirectory,
-    { cluster = [], featureLevelMax }: Settings,
+    settings: Settings,
     hooks: BootstrapHooks,
   ) {
+    const { cluster = [], featureLevelMax } = settings;
+    this.#sharedSettings = sharedSettingsOf(settings);
     this.#platform = platform;
     this.#dialing = dialing;
     this.#directory = directory;
@@ -128,55 +145,101 @@ class Bootstrap {
         this.#pool === null ? { reason: "the node is not in a cluster yet" } : this.#pool.accept(hello, stream),
     });
     try {
-      const { lock, path, isNew, identity: known, standalone } = this.#directory;
-      if (known !== null) await this.#verifyClusterId();
+      const { identity: known } = this.#directory;
+      const probed = known === null ? [] : await this.#probeAtRestart(known);
       const identity = known ?? await this.#discover();
-      const { founders, clusterId, nodeId, directoryId } = identity;
+      const { founders, clusterId, nodeId } = identity;
       const names = founders.map((voter) => formatAddress(voter.address)).join(", ");
       const others = identity.hasJoined === true ? `joined with peers ${names}` : `bootstrapped with ${names}`;
       log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
-      const own = founders.find(({ id }) => id === nodeId);
-      const pool = new PeerPool({
-        ...this.#dialing,
-        log,
-        onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
-        me: {
-          clusterId,
-          nodeId,
-          directoryId,
-          runId: this.#me.runId,
-          featureLevel: this.#featureLevel,
-          ...own && { address: { ...own.address } },
-        },
-      });
-      this.#pool = pool;
-      pool.setNodes(founders);
-      return {
-        directory: { ...identity, lock, path, isNew, ...(standalone === undefined ? {} : { wasStandalone: true }) },
-        initialVoters: founders,
-        peers: pool,
-        peerPort: port.address,
-        begin: (events) => pool.begin(events),
-        setNodes: (nodes, removed) => pool.setNodes(nodes, removed),
-        setFeatureLevel: (level) => pool.featureLevel = level,
-        async close() {
-          await port.close();
-          pool.close();
-        },
-      };
+      return this.#connect(identity, port, probed);
     } catch (thrown) {
       await port.close();
       throw thrown;
     }
   }
 
-  async #verifyClusterId(): Promise<void> {
+  /** Starts dialing the peers. `probed` is empty for a new member, which has just found its own address. */
+  #connect(identity: Membership, port: PeerListener, probed: readonly Probed[]): FormedNode {
+    const { log, onMoved = () => {} } = this.#hooks;
+    const { lock, path, isNew, standalone } = this.#directory;
+    const { founders, nodeId } = identity;
+    const me = this.#greetingOf(identity, probed);
+    const onDuplicate = (reason: string): void => {
+      monitor.stop();
+      pool.close();
+      this.#hooks.onDuplicate?.(reason);
+    };
+    const onRemoved = (reason: string) =>
+      this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`);
+    const settings = new SettingsCheck(me, log);
+    const compareSettings = (): string[] => settings.compare(pool.greetings, pool.nodeCount);
+    const pool: PeerPool = this.#pool = new PeerPool({
+      ...this.#dialing,
+      log,
+      me,
+      onRemoved,
+      onDuplicate,
+      onCheck: compareSettings,
+    });
+    const { clock } = this.#platform;
+    const probe = (address: Address): Promise<ProbeResult> => this.#probe(address);
+    const monitor = new AddressMonitor({ me, pool, clock, listed: this.#addresses, probe, log, onMoved, onDuplicate });
+    this.#me = { ...this.#me, nodeId };
+    pool.setNodes(founders);
+    return {
+      directory: { ...identity, lock, path, isNew, ...(standalone === undefined ? {} : { wasStandalone: true }) },
+      initialVoters: founders,
+      peers: pool,
+      peerPort: port.address,
+      ownAddress: () => me.address,
+      notReadyReasons: () => [monitor.notReadyReason ?? [], compareSettings()].flat(),
+      begin(events) {
+        monitor.start(probed);
+        pool.begin(events);
+      },
+      setNodes: (nodes, removed) => pool.setNodes(nodes, removed),
+      setFeatureLevel: (level) => pool.featureLevel = level,
+      async close() {
+        monitor.stop();
+        await port.close();
+        pool.close();
+      },
+    };
+  }
+
+  #greetingOf({ founders, clusterId, nodeId, directoryId }: Membership, probed: readonly Probed[]): Greeting {
+    const { runId } = this.#me;
+    const initial = founders.find(({ id }) => id === nodeId)?.address ?? null;
+    const verified = probed.length === 0 ? initial : ownAddress(runId, initial, probed);
+    const address = verified ?? initial;
+    return {
+      clusterId,
+      nodeId,
+      directoryId,
+      runId,
+      featureLevel: this.#featureLevel,
+      ...address && { address: { ...address }, isAddressVerified: verified !== null },
+      ...this.#sharedSettings,
+    };
+  }
+
+  /** Briefly probes `--cluster` and the address with which this node joined. Throws if the list is another cluster's. */
+  async #probeAtRestart({ founders, nodeId }: Membership): Promise<Probed[]> {
+    const listed = this.#addresses;
+    const unlisted = founders.filter(({ id, address }) =>
+      id === nodeId && !listed.some((other) => isSameAddress(address, other))
+    );
     const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ error: "no response" }));
-    const results = await Promise.all(this.#addresses.map((address) => Promise.race([this.#probe(address), late])));
-    const error = clusterIdMismatch(this.#me, this.#addresses, results);
-    if (error !== null) {
-      throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${error}`);
-    }
+    const probed = await Promise.all(
+      [...listed, ...unlisted.map(({ address }) => address)].map(async (address) => ({
+        address,
+        result: await Promise.race([this.#probe(address), late]),
+      })),
+    );
+    const error = clusterIdMismatch(this.#me, listed, probed.slice(0, listed.length).map(({ result }) => result));
+    if (error === null) return probed;
+    throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${error}`);
   }
 
   /** Probes all addresses until this node is in a cluster, and returns its identity in that cluster. */
@@ -276,15 +339,13 @@ class Bootstrap {
   #logWaiting(reasons: readonly string[], hint: string): void {
     const nowMs = this.#platform.clock.monotonicMs();
     const text = reasons.join("; ");
+    if (text !== "") this.#hooks.onWaiting?.(`Waiting for a cluster: ${text}. ${hint}`);
     if (text === "" || (text === this.#lastLogged && nowMs - this.#lastLoggedMs < LIMITS.bootstrapLogMs)) return;
     this.#lastLogged = text;
     this.#lastLoggedMs = nowMs;
     this.#hooks.log("info", `Waiting for a cluster: ${text}. ${hint}`);
   }
 }
-
-/** The result of probing one address: the node's identity, or the reason for the failure. */
-export type ProbeResult = NodeIdentity | { readonly error: string };
 
 export type BootstrapStep =
   /** This node is an initial voter of an existing cluster (`founded`), or bootstraps a new one (`begin`). */

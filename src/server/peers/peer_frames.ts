@@ -7,6 +7,7 @@
  * is ready for Raft frames, and responds to pings and requests.
  */
 import { z } from "zod";
+import { type Address, formatAddress } from "../../base/address.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { InitialVoter } from "../../storage/data_directory.ts";
 import { expected, integer, text } from "../../protocols/native/wire/fields.ts";
@@ -60,6 +61,11 @@ const greeting = z.lazy(() =>
     runId: id,
     /** The sender's peer address, for a node whose metadata does not list it yet. Older versions omit and ignore it. */
     address: address.optional(),
+    /** True if the sender has checked that `address` reaches it. Peers then prefer it to the registered address. */
+    isAddressVerified: z.boolean().optional(),
+    /** The flags that should be equal on all nodes, by name, and the sender's `--allow-mismatch`. */
+    settings: z.record(z.string(), text).optional(),
+    allowedMismatches: z.array(text).optional(),
     /** The highest feature level that the sender supports. Absent means 0. */
     featureLevel: featureLevel.optional(),
   })
@@ -79,6 +85,8 @@ export const rejectionMessage = z.lazy(() =>
     reason: text,
     /** True if the sender of the `hello` has been removed from the cluster. */
     isRemoved: z.boolean().optional(),
+    /** True if the sender of the `hello` runs on a copy of a running node's data directory. */
+    isDuplicate: z.boolean().optional(),
   })
 );
 
@@ -96,6 +104,7 @@ export const identityMessage = z.lazy(() =>
     directoryId: id,
     runId: id,
     list: text,
+    nodeId: nodeId.optional(),
     founding: z.object({
       clusterId: id,
       founders: z.array(initialVoter, { error: expected("a list of nodes") })
@@ -130,6 +139,17 @@ export interface NodeIdentity {
   readonly list: string;
   /** Null if the node is not in a cluster yet. */
   readonly founding: BootstrapInfo | null;
+  /** Absent until the node accepts peers, and in older versions. */
+  readonly nodeId?: NodeId | undefined;
+}
+
+/** The result of probing one address: the node's identity, or the reason for the failure. */
+export type ProbeResult = NodeIdentity | { readonly error: string };
+
+/** The message with which a process exits if it runs on a copy of the data directory of the node at `address`. */
+export function duplicateReason(node: NodeId, address: Address): string {
+  return `Node ${node} is already running at its registered address ${formatAddress(address)}, so this data ` +
+    "directory is a copy. To add a node, start it with an empty directory";
 }
 
 export function writeMessage(message: Payload): Uint8Array {

@@ -1,5 +1,4 @@
 import { type Address, formatAddress } from "../../base/address.ts";
-import { assert } from "../../base/assert.ts";
 import { isPlatformError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -17,6 +16,7 @@ export interface PeerNodeOptions extends PeerDialing {
   /** Returns the reason why a process cannot be a peer in this cluster, or null if it can. */
   readonly validatePeer: (other: Greeting) => string | null;
   readonly onRemoved: ReconnectingConnectionOptions["onRemoved"];
+  readonly onDuplicate: ReconnectingConnectionOptions["onDuplicate"];
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
@@ -33,9 +33,8 @@ export class PeerNode {
   /** Inbound connections, each with its RPC server, or null for a Raft connection. */
   readonly #accepted = new Map<FrameStream, RpcServer | null>();
   #events: PeerEvents | null = null;
-  /** The run ID of the peer's current process. */
-  #runId: string | null = null;
-  #featureLevel = 0;
+  /** The latest handshake of the peer's current process. */
+  #greeting: Greeting | null = null;
   #lastReceivedMs = -Infinity;
   /** True while the peer is ready for frames on the outbound Raft connection. */
   #acceptsRaftFrames = false;
@@ -59,7 +58,22 @@ export class PeerNode {
 
   /** See `Peers.featureLevelOf`. */
   get featureLevel(): number | null {
-    return this.#isConnected ? this.#featureLevel : null;
+    return this.#isConnected ? this.#greeting!.featureLevel ?? 0 : null;
+  }
+
+  /** The latest handshake of the peer's process, or null if the peer is down. */
+  get greeting(): Greeting | null {
+    return this.isUp ? this.#greeting : null;
+  }
+
+  /** Whether the peer has responded at `address`, and the connection is still open. */
+  get isReached(): boolean {
+    return this.#dialed.length > 0 && this.isUp;
+  }
+
+  /** Whether the peer has a connection to this node. */
+  get isDialingIn(): boolean {
+    return this.#accepted.size > 0;
   }
 
   get hasCapacity(): boolean {
@@ -77,9 +91,9 @@ export class PeerNode {
     return this.#address;
   }
 
-  /** Starts connecting. Call it only once: a peer whose address changes gets a new `PeerNode`. */
+  /** Starts connecting, and closes the outbound connections of an earlier call. */
   dial(address: Address): void {
-    assert(this.#address === null, "A peer must be dialed only once");
+    for (const connection of [this.#raft, this.#calls]) connection?.close("an address has changed");
     this.#address = address;
     this.#raft = this.#dial(address, "raft");
     this.#calls = this.#dial(address, "calls");
@@ -234,15 +248,18 @@ export class PeerNode {
    * node, which fences out a copy of its data directory. An accepted new run ID means that the previous process has
    * exited.
    */
-  #admit({ nodeId, runId, featureLevel = 0 }: Greeting): string | null {
+  #admit(greeting: Greeting): string | null {
+    const { nodeId, runId } = greeting;
     if (nodeId !== this.#options.id) return `this address belongs to node ${nodeId}, not to node ${this.#options.id}`;
-    if (runId === this.#runId) return null;
+    if (runId === this.#greeting?.runId) {
+      this.#greeting = greeting;
+      return null;
+    }
     const before = this.#streams;
     if (before.length > 0 && this.isUp) return `another process runs as node ${nodeId}: was its data directory copied?`;
     for (const stream of before) stream.close("the node restarted", { isLost: true });
     this.#reportStopped();
-    this.#runId = runId;
-    this.#featureLevel = featureLevel;
+    this.#greeting = greeting;
     return null;
   }
 

@@ -1,5 +1,5 @@
 import { featureLevelMismatch } from "../../base/feature_level.ts";
-import { type Address, formatAddress } from "../../base/address.ts";
+import { type Address, isSameAddress } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -7,13 +7,16 @@ import type { JoiningNode, PeerAddress, PeerEvents, Peers, PendingCall } from ".
 import type { Cancel } from "../../platform/clock.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { failedCall } from "./rpc.ts";
-import { type Greeting, type Hello, type Rejection, writeJoined } from "./peer_frames.ts";
+import { duplicateReason, type Greeting, type Hello, type Rejection, writeJoined } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 import { PeerNode, type PeerNodeOptions } from "./peer_node.ts";
 
 export interface PeerPoolOptions extends PeerDialing {
   readonly me: Greeting;
   readonly onRemoved: PeerNodeOptions["onRemoved"];
+  readonly onDuplicate: PeerNodeOptions["onDuplicate"];
+  /** Called periodically. */
+  readonly onCheck: () => void;
   readonly log: PeerNodeOptions["log"];
 }
 
@@ -25,6 +28,11 @@ export class PeerPool implements Peers {
   readonly #nodes = new Map<NodeId, PeerNode>();
   /** Nodes that are dialed at the address in their `hello` until the metadata lists them. */
   readonly #unlisted = new Set<NodeId>();
+  /** The addresses in the metadata, including this node's. */
+  #registered: ReadonlyMap<NodeId, Address> = new Map();
+  /** By node: a second process that is being rejected, and since when. */
+  readonly #duplicates = new Map<NodeId, { readonly runId: string; readonly sinceMs: number }>();
+  #isClosed = false;
   #removed: readonly NodeId[] = [];
   #events: PeerEvents | null = null;
   #cancelCheck: Cancel = () => {};
@@ -41,21 +49,24 @@ export class PeerPool implements Peers {
 
   /** Replaces the set of nodes to dial. Connections from `removed` nodes are rejected from now on. */
   setNodes(nodes: readonly PeerAddress[], removed: readonly NodeId[] = []): void {
+    if (this.#isClosed) return;
+    const before = this.#registered;
     this.#removed = removed;
-    const others = nodes.filter(({ id }) => id !== this.#options.me.nodeId);
+    this.#registered = new Map(nodes.map(({ id, address }) => [id, address]));
     for (const [id, node] of [...this.#nodes]) {
-      const address = others.find((other) => other.id === id)?.address;
       // An unlisted node that connected to us may be in the process of joining, so keep it.
-      const isUnlisted = node.address === null || (this.#unlisted.has(id) && address === undefined);
-      const stays = isUnlisted ? !removed.includes(id) : address !== undefined && isSame(node.address!, address);
-      if (address !== undefined || !stays) this.#unlisted.delete(id);
-      if (stays) continue;
+      const isJoining = (node.address === null || this.#unlisted.has(id)) && !removed.includes(id);
+      if (this.#registered.has(id) || !isJoining) this.#unlisted.delete(id);
+      if (this.#registered.has(id) || isJoining) continue;
       this.#nodes.delete(id);
-      node.close("the node was removed or changed its address");
+      this.#duplicates.delete(id);
+      node.close("the node was removed");
     }
-    for (const { id, address } of others) {
+    for (const { id, address } of nodes) {
+      if (id === this.#options.me.nodeId) continue;
       const node = this.#nodeOf(id);
       if (node.address === null) node.dial(address);
+      else if (!isSameAddress(address, before.get(id) ?? null)) this.suggestAddress(id, address);
     }
   }
 
@@ -69,18 +80,75 @@ export class PeerPool implements Peers {
   /** Takes ownership of an inbound connection and returns null, or returns a rejection. */
   accept(hello: Hello, stream: FrameStream): Rejection | null {
     const { clusterId, nodeId, line } = hello;
+    if (this.#isClosed) return { reason: "the node is shutting down" };
     if (clusterId === this.#options.me.clusterId && this.#removed.includes(nodeId)) {
       return { reason: `Node ${nodeId} was removed from cluster ${clusterId}`, isRemoved: true };
     }
     const reason = this.#validatePeer(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
-    if (reason !== null) return { reason };
+    if (reason !== null) return this.#rejectDuplicate(hello) ?? { reason };
     // Our metadata may be stale or being rebuilt. If this peer is the controller, only it can update us, so dial it.
     const node = this.#nodeOf(nodeId);
     if (node.address === null && hello.address !== undefined) {
       this.#unlisted.add(nodeId);
       node.dial(hello.address);
+    } else if (hello.isAddressVerified === true && hello.address !== undefined) {
+      this.suggestAddress(nodeId, hello.address);
     }
     return null;
+  }
+
+  /** Dials a node at the address where it was seen, unless it responds at its current one. */
+  suggestAddress(id: NodeId, address: Address): void {
+    const node = this.#nodes.get(id);
+    if (node === undefined || node.address === null || node.isReached || isSameAddress(node.address, address)) return;
+    node.dial(address);
+  }
+
+  /** Reconnects to all peers, so that they learn the address that reaches this node. */
+  setOwnAddress(address: Address): void {
+    const { me } = this.#options;
+    const isKnown = isSameAddress(address, me.address ?? null) &&
+      isSameAddress(address, this.registeredAddress(me.nodeId));
+    Object.assign(me, { address: { ...address }, isAddressVerified: true });
+    if (isKnown) return;
+    for (const node of this.#nodes.values()) if (node.address !== null) node.dial(node.address);
+  }
+
+  registeredAddress(id: NodeId): Address | null {
+    return this.#registered.get(id) ?? null;
+  }
+
+  verifiedAddress(id: NodeId): Address | null {
+    const { me } = this.#options;
+    const node = this.#nodes.get(id);
+    const greeting = id === me.nodeId ? me : node?.greeting;
+    const address = greeting?.isAddressVerified === true ? greeting.address ?? null : null;
+    return id === me.nodeId || (node?.isReached === true && isSameAddress(node.address, address)) ? address : null;
+  }
+
+  /** Returns those of `addresses` at which an unreachable peer may be running. */
+  unexplained(addresses: readonly Address[]): Address[] {
+    const nodes = [...this.#nodes.values()];
+    if (nodes.every((node) => node.isReached)) return [];
+    const known = [
+      this.#options.me.address ?? null,
+      ...nodes.filter((node) => node.isReached).map((node) => node.address),
+    ];
+    return addresses.filter((address) => !known.some((other) => isSameAddress(address, other)));
+  }
+
+  get isDialedByPeer(): boolean {
+    return [...this.#nodes.values()].some((node) => node.isDialingIn);
+  }
+
+  /** The handshakes of the peers that are up. */
+  get greetings(): Greeting[] {
+    return [...this.#nodes.values()].flatMap((node) => node.greeting ?? []);
+  }
+
+  /** The number of nodes in the metadata. */
+  get nodeCount(): number {
+    return this.#registered.size;
   }
 
   hasCapacity(to: NodeId): boolean {
@@ -105,9 +173,26 @@ export class PeerPool implements Peers {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#cancelCheck();
     for (const node of this.#nodes.values()) node.close("this node is shutting down");
     this.#nodes.clear();
+  }
+
+  /**
+   * Tells a second process of a node to exit, once it is certain that the first is alive at the registered address. A
+   * node with stale metadata cannot know that address.
+   */
+  #rejectDuplicate({ nodeId, directoryId, runId, address, isAddressVerified }: Hello): Rejection | null {
+    const [node, registered] = [this.#nodes.get(nodeId), this.registeredAddress(nodeId)];
+    const first = node?.isReached === true && isSameAddress(node.address, registered) ? node.greeting : null;
+    if (first?.directoryId !== directoryId || first.runId === runId) return null;
+    if (isAddressVerified === true && isSameAddress(address ?? null, registered)) return null;
+    const nowMs = this.#options.time.now();
+    if (this.#duplicates.get(nodeId)?.runId !== runId) this.#duplicates.set(nodeId, { runId, sinceMs: nowMs });
+    const isCertain = nowMs - this.#duplicates.get(nodeId)!.sinceMs >= LIMITS.duplicateNodeMs &&
+      this.#events?.isMetadataCurrent?.() === true;
+    return isCertain ? { reason: duplicateReason(nodeId, registered!), isDuplicate: true } : null;
   }
 
   #nodeOf(id: NodeId): PeerNode {
@@ -136,9 +221,8 @@ export class PeerPool implements Peers {
   #scheduleCheck(): void {
     this.#cancelCheck = this.#options.clock.after(LIMITS.peerPingMs, () => {
       for (const node of [...this.#nodes.values()]) node.check();
+      this.#options.onCheck();
       this.#scheduleCheck();
     });
   }
 }
-
-const isSame = (one: Address, other: Address): boolean => formatAddress(one) === formatAddress(other);

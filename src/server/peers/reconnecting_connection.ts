@@ -26,6 +26,8 @@ export interface ReconnectingConnectionOptions extends PeerDialing {
   readonly onEnd: (stream: FrameStream) => void;
   /** Called if the peer reports that this node was removed from the cluster. */
   readonly onRemoved: (reason: string) => void;
+  /** Called if the peer reports that this process runs on a copy of a running node's data directory. */
+  readonly onDuplicate: (reason: string) => void;
   /** Called when a connection attempt fails. The attempt is retried automatically. */
   readonly onFailure: (failure: unknown) => void;
 }
@@ -90,8 +92,9 @@ export class ReconnectingConnection {
     const { stream, response } = await dialPeer(this.#options, address, hello);
     try {
       if (response.type === PEER_FRAMES.reject) {
-        const { reason, isRemoved } = readPayload(response.payload, rejectionMessage);
+        const { reason, isRemoved, isDuplicate } = readPayload(response.payload, rejectionMessage);
         if (isRemoved === true) this.#options.onRemoved(reason);
+        if (isDuplicate === true) this.#options.onDuplicate(reason);
         throw handshakeError(reason);
       }
       const rejection = validatePeer(readPayload(response.payload, welcomeMessage));

@@ -140,14 +140,9 @@ test("PeerPool rejects a copy of a node's data directory while the node is up", 
   const copy = world.start("n9", LIST, { disk: two!.disk.crash("kill") });
   await world.pass(5_000);
   assert.deepEqual(copy.heard.connected, []);
-  assert.match(
-    copy.lines.join("\n"),
-    /Node 1 .* cannot be reached: another process runs as node 2: was its data directory/,
-  );
+  assert.match(copy.lines.join("\n"), /Node 2 is already running at its registered address n2:9094/);
   assert.equal(await during(world, outcome(one!.node.peers.call(2, bytesOf("still"), 10_000).result)), "still");
   assert.deepEqual(one!.heard.stopped, []);
-  world.crash(two!);
-  await world.until(() => copy.heard.connected.length > 0);
 });
 
 test("PeerPool rejects a node of another cluster and logs the reason", async () => {

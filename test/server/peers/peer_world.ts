@@ -89,10 +89,13 @@ export class PeerWorld {
     };
     const settings = settingsWith({ data: "/data", host: name, cluster: addressesOf(list) });
     const log = (_level: string, line: string): void => void lines.push(line);
-    joinCluster(process.platform, settings, { log, shutdownRequested }).then((node) => {
-      if (begins) node.begin(process.heard);
-      process.node = node;
-    }, (thrown: Error) => process.failure = thrown);
+    joinCluster(process.platform, settings, { log, shutdownRequested, onDuplicate: log.bind(null, "error") }).then(
+      (node) => {
+        if (begins) node.begin(process.heard);
+        process.node = node;
+      },
+      (thrown: Error) => process.failure = thrown,
+    );
     return process;
   }
 
