@@ -20,6 +20,7 @@ export const FEATURES = {
   metadataObservers: 1,
   nodeReplacement: 1,
   racks: 1,
+  reassignmentThrottle: 1,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -600,6 +600,14 @@ export const LIMITS = {
   membershipCheckMs: 1_000,
   /** How long a preferred leader must be up before leadership returns to it. This excludes a node in a crash loop. */
   preferredLeaderMs: 10_000,
+  /** Unused throttle rate accumulates for this long: several Raft ticks, so that a late tick does not lower the rate. */
+  throttleBurstMs: 200,
+  /** How often a leader tells the other nodes that it is using a share of a follower's throttle rate. */
+  throttleAnnounceMs: 500,
+  /** When nothing commits for this long, lagging voters are no longer throttled. Well above the time of a sync. */
+  throttleCommitStallMs: 1_000,
+  /** The throttle of `sentinel cluster` ends after this long without a reassignment. It is set before they start. */
+  reassignmentThrottleIdleMs: 5_000,
   /** Concurrent leadership transfers per node. Each partition briefly stops accepting records. */
   leaderTransfersConcurrentMax: 10,
 

@@ -29,6 +29,7 @@ import { FirstSequenceGuard } from "../partitions/produce/first_sequence_guard.t
 import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
 import { ProduceService } from "../partitions/produce/produce_service.ts";
 import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
+import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
 import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
 import type { Address } from "../platform/network.ts";
@@ -331,6 +332,12 @@ export class BrokerNode {
   #joinCluster(member: ClusterMember): void {
     this.metadata.onController = () => this.#onControllerChange();
     this.topics.calls = this.controllerClient;
+    const throttled = new ThrottledReplicas({
+      node: this.id,
+      topics: this.topics,
+      reassignments: this.nodeRegistry!.throttle,
+    });
+    member.throttle.ratesOf = (group, follower) => throttled.ratesOf(group, follower);
     this.topics.local.checkReleased = (leader, topicId, partition) =>
       this.router.call(leader, CLUSTER_RPCS.isReplicaRemoved, [topicId, partition, this.id], LIMITS.metadataLagMsMax)
         .result;

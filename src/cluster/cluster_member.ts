@@ -13,6 +13,7 @@ import { ClusterView } from "./cluster_view.ts";
 import type { CommitPolicy } from "./commit_policy.ts";
 import type { DiskMonitor } from "./disk_monitor.ts";
 import { RaftDriver, type RaftDriverOptions } from "./raft_driver.ts";
+import { ReplicationThrottle } from "./replication_throttle.ts";
 import type { VoteStore } from "./vote_store.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
@@ -39,6 +40,7 @@ export class ClusterMember {
   readonly initialVoters: readonly InitialVoter[];
   readonly view: ClusterView;
   readonly clusterClock: ClusterClock;
+  readonly throttle: ReplicationThrottle;
   readonly peers: Peers;
   /** The racks in the metadata log. `NodeRacks` maintains them; read them through `rackOf`. */
   readonly storedRacks = new Map<NodeId, string | null>();
@@ -66,6 +68,7 @@ export class ClusterMember {
     const others = initialVoters.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers, options.rack);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
+    const throttle = this.throttle = new ReplicationThrottle(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.
     const isAssignmentCurrent = (): boolean => this.#metadata?.isCurrent ?? true;
     const onRebuild = (group: string): void => this.onRebuild(group);
@@ -74,7 +77,7 @@ export class ClusterMember {
     this.#diskMonitor = options.diskMonitor;
     if (this.#diskMonitor !== undefined) this.#diskMonitor.onChange = () => this.#onDiskChange(options.log);
     const hooks = { isDiskStalled, isAssignmentCurrent, onRebuild, isAbandoned };
-    this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, votes, peers });
+    this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, throttle, votes, peers });
   }
 
   /** Describes the disk operation that hung, or null while the disk is healthy. */
@@ -105,6 +108,7 @@ export class ClusterMember {
     this.#removed = [...leaving, ...removed];
     const others = nodes.filter(({ id }) => id !== this.node);
     this.view.setOthers(others);
+    this.throttle.setOthers(others.map(({ id }) => id));
     this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, removed);
   }
@@ -136,6 +140,7 @@ export class ClusterMember {
     this.clusterClock.start();
     this.#cluster.begin({
       onFrame: (from, frame, refCount) => {
+        if (this.throttle.receive(from, frame)) return;
         if (!this.view.receive(from, frame) && !this.clusterClock.receive(from, frame)) {
           this.#driver.receive(from, frame, refCount);
         }

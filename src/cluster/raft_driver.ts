@@ -25,6 +25,7 @@ import type { Peers } from "./peers.ts";
 import { batchesOf, decodeRaftFrame, type GroupMessage, RaftFrameWriter } from "./raft_frames.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 import { StalledLeader } from "./stalled_leader.ts";
+import { GroupThrottle, type ReplicationThrottle } from "./replication_throttle.ts";
 import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
 /** Identifies a Raft group: `id` on the wire, `name` in log messages. */
@@ -44,6 +45,7 @@ export interface RaftDriverOptions {
    * Returns false while this node's replica assignments may be stale. No membership changes are made during that time.
    */
   readonly isAssignmentCurrent?: () => boolean;
+  readonly throttle?: ReplicationThrottle;
   /** See `RaftGroup.isAbandoned`. */
   readonly isAbandoned?: (node: NodeId) => boolean;
   /** Whether the disk of this node or of a peer is stalled; see `DiskMonitor`. */
@@ -214,6 +216,9 @@ class GroupMember implements CommitPolicy {
   #hasCaughtUp = false;
   /** A follower whose replication is blocked because its connection is at capacity. */
   #blockedFollower: NodeId | null = null;
+  readonly #throttle: GroupThrottle | undefined;
+  /** Whether a follower is waiting for the throttle. Every tick then retries. */
+  #isThrottled = false;
   readonly #trims = new QuorumWaiters();
   readonly #confirmations = new QuorumWaiters();
   /** The state last reported through `onRole`. */
@@ -244,6 +249,7 @@ class GroupMember implements CommitPolicy {
     this.#raftLog.storedMinEndOffset = this.#minEndOffset;
     this.#raftLog.isDiskStalled = () => this.#isDiskStalled(node);
     this.#leaderContactMs = clock.monotonicMs();
+    this.#throttle = options.throttle && new GroupThrottle(options.throttle, id, this.#raftLog);
     this.#electionDeadlineMs = electionDeadlineMs(clock);
     this.#group = this.#newGroup();
     log.unsentOffset = () => this.#unsentOffset;
@@ -390,7 +396,7 @@ class GroupMember implements CommitPolicy {
     // Heartbeat replies carry the followers' log start offsets, which pending trims wait for.
     if (!this.#trims.isEmpty) this.#apply(() => void this.#group.confirmLeadership(nowMs));
     const isUnblocked = this.#blockedFollower !== null && this.#options.peers.hasCapacity(this.#blockedFollower);
-    const isDue = isUnblocked || nowMs >= this.#group.dueMs || this.#log.failure !== null;
+    const isDue = isUnblocked || this.#isThrottled || nowMs >= this.#group.dueMs || this.#log.failure !== null;
     if (!isDue) return;
     this.#raftLog.applyTrim();
     this.#apply(() => {
@@ -634,7 +640,8 @@ class GroupMember implements CommitPolicy {
     this.#trims.settle();
     this.#confirmations.settle();
     if (this.#waiting === null) this.#replicate();
-    const isIdle = this.leader !== null && this.#blockedFollower === null && this.#trims.isEmpty &&
+    const isIdle = this.leader !== null && this.#blockedFollower === null && !this.#isThrottled &&
+      this.#trims.isEmpty &&
       this.#log.durableOffset === this.#log.endOffset && !this.#raftLog.isFull;
     this.#idleUntilMs = isIdle ? this.#group.dueMs : 0;
   }
@@ -757,6 +764,7 @@ class GroupMember implements CommitPolicy {
   /** Sends each follower its next batches, as far as its connection has capacity. */
   #replicate(): void {
     this.#blockedFollower = null;
+    this.#isThrottled = false;
     if (this.#group.role !== "leader") return;
     for (const { replica } of this.#group.followers) this.#replicateTo(replica);
   }
@@ -767,10 +775,20 @@ class GroupMember implements CommitPolicy {
     return Math.min(...reachable.map(({ nextOffset }) => nextOffset));
   }
 
+  /** Like `RaftGroup.nextAppend`, but limited by the throttle. */
+  #nextAppend(follower: ReplicaId): AppendRange | null {
+    const range = this.#group.nextAppend(follower);
+    if (range === null || this.#throttle === undefined) return range;
+    const maxBytes = this.#throttle.allowedBytes(follower, this.#group.followers, this.#options.clock.monotonicMs());
+    if (maxBytes > 0) return maxBytes < range.maxBytes ? { ...range, maxBytes } : range;
+    this.#isThrottled = true;
+    return null;
+  }
+
   #replicateTo(follower: ReplicaId): void {
     const { peers } = this.#options;
     while (!this.#reading.has(follower.node)) {
-      const range = this.#group.nextAppend(follower);
+      const range = this.#nextAppend(follower);
       if (range === null) return;
       if (!peers.hasCapacity(follower.node)) return void (this.#blockedFollower = follower.node);
       const batches = this.#log.readFromMemory(Math.max(range.from, this.#log.startOffset), range);
@@ -789,7 +807,7 @@ class GroupMember implements CommitPolicy {
     if (!catchUpReads.has(node)) catchUpReads.set(node, new Semaphore(LIMITS.raftCatchUpReadsMax));
     this.#reading.add(node);
     await catchUpReads.get(node)!.run(async () => {
-      const range = this.#isClosed || !peers.hasCapacity(node) ? null : this.#group.nextAppend(follower);
+      const range = this.#isClosed || !peers.hasCapacity(node) ? null : this.#nextAppend(follower);
       const shouldContinue = range === null || await this.#sendFromDisk(range);
       this.#reading.delete(node);
       // Otherwise the next heartbeat retries.
@@ -817,8 +835,10 @@ class GroupMember implements CommitPolicy {
 
   #sendBatches(range: AppendRange, batches: readonly RecordBatch[]): boolean {
     const message = this.#group.appendOf(range, fillGaps(this.#log, range.from, batches));
-    if (message !== null) this.#send(range.to, message);
-    return message !== null;
+    if (message === null) return false;
+    this.#throttle?.recordSent(range.to, this.#group.followers, this.#options.clock.monotonicMs(), message.batches);
+    this.#send(range.to, message);
+    return true;
   }
 
   #send(to: ReplicaId, message: RaftMessage): void {

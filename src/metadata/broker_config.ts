@@ -52,6 +52,7 @@ export function brokerConfigDefinitions(
     ...optionConfigs(settings),
     ...processConfigs(settings, addresses, limits),
     ...topicConfigs(limits, replicas),
+    ...throttleConfigs(),
     ...logConfigs(),
     ...compactionConfigs(settings),
     ...coordinatorConfigs(settings, limits, replicas),
@@ -75,6 +76,16 @@ function optionConfigs(settings: Settings): ConfigTuple[] {
     const documentation = `${help[0]!.toUpperCase()}${help.slice(1)} (--${nameOf(key)})`;
     return [[kafka.name, type, String(value), kafka.default, documentation]];
   });
+}
+
+function throttleConfigs(): ConfigTuple[] {
+  return [["leader", "sends to"], ["follower", "receives for"]].map(([side, verb]) => [
+    `${side}.replication.throttled.rate`,
+    "long",
+    INT64_MAX,
+    INT64_MAX,
+    `Bytes per second that the node ${verb} out-of-sync replicas, as selected by ${side}.replication.throttled.replicas`,
+  ]);
 }
 
 function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: typeof LIMITS): ConfigTuple[] {

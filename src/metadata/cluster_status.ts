@@ -25,7 +25,10 @@ export interface ClusterStatus extends StopSafety {
   readonly nodes: readonly { readonly id: NodeId; readonly downMs: number | null; readonly isLeaving: boolean }[];
   /** The time since the responding node was last in contact with a controller, or 0 if it is in contact now. */
   readonly viewAgeMs: number;
-  readonly moves: readonly OngoingReassignment[];
+  /** `remainingOffsets` is the sum over the new replicas, or null if the partition's leader did not report it. */
+  readonly moves: readonly (OngoingReassignment & { readonly remainingOffsets: number | null })[];
+  /** The `--throttle` of the reassignments in bytes per second, or null. */
+  readonly throttle: number | null;
   readonly troubles: readonly ReplicaProblem[];
 }
 

@@ -3,7 +3,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import { type BrokerAddresses, brokerConfigDefinitions } from "./broker_config.ts";
 import type { ConfigEntry, ConfigSynonym } from "./config_entry.ts";
-import { DYNAMIC_BROKER_CONFIGS, type DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
+import { DYNAMIC_BROKER_CONFIGS, type DynamicBrokerConfigs, isDynamicBrokerConfig } from "./dynamic_broker_configs.ts";
 import { describedSettings, type TopicConfig, type TopicConfigDefaults } from "./topic_config.ts";
 
 /**
@@ -67,7 +67,7 @@ export function describeBrokerConfig(
       value: override?.value ?? definition.value,
       type: definition.type,
       source: override?.source ?? (isDefault ? "default" : "static-broker"),
-      isReadOnly: !DYNAMIC_BROKER_CONFIGS.has(definition.name),
+      isReadOnly: !isDynamicBrokerConfig(definition.name),
       synonyms,
       documentation: definition.documentation,
     };

@@ -1,6 +1,7 @@
 /**
- * Broker configs that can be altered at runtime (KIP-226), for one node or for the whole cluster. Each one is the
- * default of a topic config. The order of precedence is Kafka's: topic, node, cluster, built-in default.
+ * Broker configs that can be altered at runtime (KIP-226), for one node or for the whole cluster. Except for the
+ * replication throttles, each one is the default of a topic config.
+ * The order of precedence is Kafka's: topic, node, cluster, built-in default.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -43,6 +44,15 @@ export const DYNAMIC_BROKER_CONFIGS: ReadonlyMap<string, TopicSettingName> = new
   ["min.insync.replicas", "min.insync.replicas"],
   ["unclean.leader.election.enable", "unclean.leader.election.enable"],
 ]);
+
+/** The dynamic broker configs that limit replication, in bytes per second. */
+export const THROTTLED_RATES = ["follower.replication.throttled.rate", "leader.replication.throttled.rate"] as const;
+
+const RATE_UNLIMITED = 2n ** 63n - 1n;
+
+export function isDynamicBrokerConfig(name: string): boolean {
+  return DYNAMIC_BROKER_CONFIGS.has(name) || THROTTLED_RATES.some((rate) => rate === name);
+}
 
 export interface BrokerConfigChange {
   /** The node to configure, or null for the cluster-wide defaults. */
@@ -119,9 +129,15 @@ export class DynamicBrokerConfigs {
     });
   }
 
+  /** The replication throttle of any node, in bytes per second, or null if it has none. */
+  throttledRate(name: typeof THROTTLED_RATES[number], node: NodeId): number | null {
+    const value = this.#configs.get(node)?.[name] ?? this.#configs.get(null)?.[name];
+    return value === undefined ? null : Number(value);
+  }
+
   /** Returns the metadata record for a change. Throws `invalid_request`, with Kafka's messages, if it is invalid. */
   recordFor({ node, config, replacesConfig }: BrokerConfigChange, defaults: TopicConfigDefaults): MetadataRecord {
-    const readOnly = Object.keys(config).filter((name) => config[name] !== null && !DYNAMIC_BROKER_CONFIGS.has(name));
+    const readOnly = Object.keys(config).filter((name) => config[name] !== null && !isDynamicBrokerConfig(name));
     if (readOnly.length > 0) {
       throw new SentinelError("invalid_request", `Cannot update these configs dynamically: [${readOnly.join(", ")}]`);
     }
@@ -172,10 +188,18 @@ function parse(
 }
 
 function validated(name: string, value: string, defaults: TopicConfigDefaults): string {
-  const topicName = DYNAMIC_BROKER_CONFIGS.get(name)!;
+  const topicName = DYNAMIC_BROKER_CONFIGS.get(name);
+  if (topicName === undefined) return validatedRate(name, value);
   const error = validateTopicSetting(topicName, value, defaults);
   if (error === null) return canonical(topicName, value);
   throw new SentinelError("invalid_request", error.replace(`configuration ${topicName}`, `configuration ${name}`));
+}
+
+function validatedRate(name: string, value: string): string {
+  const rate = /^[+-]?\d{1,19}$/.test(value.trim()) ? BigInt(value) : null;
+  if (rate !== null && rate >= 0n && rate <= RATE_UNLIMITED) return String(rate);
+  const reason = rate !== null && rate < 0n ? "Value must be at least 0" : "Not a number of type LONG";
+  throw new SentinelError("invalid_request", `Invalid value ${value} for configuration ${name}: ${reason}`);
 }
 
 function isStringMap(value: unknown): value is Record<string, string> {

@@ -11,6 +11,7 @@ import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { FeatureLevels } from "./feature_levels.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 import { NodeRacks } from "./node_racks.ts";
+import { ReassignmentThrottle } from "./reassignment_throttle.ts";
 import type { JoiningNode } from "../cluster/peers.ts";
 import type { InitialVoter } from "../storage/data_directory.ts";
 import { Mutex } from "../base/async.ts";
@@ -32,6 +33,7 @@ export class NodeRegistry {
   /** Called after the set of nodes has changed. Must not throw. */
   onChange: () => void = () => {};
   readonly racks: NodeRacks;
+  readonly throttle: ReassignmentThrottle;
   readonly #options: NodeRegistryOptions;
   readonly #nodes: Map<NodeId, InitialVoter>;
   /** Ids of nodes that were removed: they are never reused. */
@@ -47,6 +49,7 @@ export class NodeRegistry {
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
     this.racks = new NodeRacks(options);
+    this.throttle = new ReassignmentThrottle(options.metadata);
     this.#levels = new FeatureLevels({ ...options, supported: options.featureLevelMax });
     this.#nodes = new Map(options.member.initialVoters.map((initialVoter) => [initialVoter.id, initialVoter]));
   }
@@ -94,7 +97,7 @@ export class NodeRegistry {
   /** Applies a metadata record. Returns false if other tables must also see the record. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isResetPending = true;
-    if (this.#levels.apply(record) || this.racks.apply(record)) return true;
+    if (this.#levels.apply(record) || this.racks.apply(record) || this.throttle.apply(record)) return true;
     if (!this.validate(record)) return false;
     // Clear lazily, because a cluster whose membership never changed has no node records.
     if (this.#isResetPending) {
@@ -123,7 +126,7 @@ export class NodeRegistry {
   validate(record: MetadataRecord): boolean {
     if (record.type === "node" || record.type === "node_address") nodeOf(record);
     else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
-    else return this.#levels.validate(record) || this.racks.validate(record);
+    else return this.#levels.validate(record) || this.racks.validate(record) || this.throttle.validate(record);
     return true;
   }
 
@@ -132,6 +135,7 @@ export class NodeRegistry {
     return [
       ...this.#levels.snapshot(),
       ...this.racks.snapshot(),
+      ...this.throttle.snapshot(),
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
       ...[...this.#removed].map((id) => ({ type: "node_gone", id })),

@@ -132,8 +132,7 @@ export const TOPIC_SETTINGS = {
   "follower.replication.throttled.replicas": {
     type: REPLICAS,
     default: "",
-    documentation: "Replicas to throttle on the follower side. No effect: replication is not throttled",
-    isIgnored: true,
+    documentation: "Replicas that catch up no faster than the broker config follower.replication.throttled.rate allows",
   },
   "index.interval.bytes": {
     type: int(0),
@@ -144,8 +143,8 @@ export const TOPIC_SETTINGS = {
   "leader.replication.throttled.replicas": {
     type: REPLICAS,
     default: "",
-    documentation: "Replicas to throttle on the leader side. No effect: replication is not throttled",
-    isIgnored: true,
+    documentation:
+      "Replicas that as leaders send to out-of-sync replicas no faster than the broker config leader.replication.throttled.rate allows",
   },
   "local.retention.bytes": {
     type: long(-2),

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { describeBrokerConfig, describeTopicConfig } from "../../src/metadata/describe_config.ts";
-import { DYNAMIC_BROKER_CONFIGS } from "../../src/metadata/dynamic_broker_configs.ts";
+import { DYNAMIC_BROKER_CONFIGS, THROTTLED_RATES } from "../../src/metadata/dynamic_broker_configs.ts";
 
 const DEFAULTS = { durability: "interval", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
 
@@ -60,7 +60,7 @@ test("describeBrokerConfig() reports startup settings, and marks all but the dyn
   const names = entries.map(({ name }) => name);
   assert.deepEqual(names, [...new Set(names)].sort());
   const writable = entries.filter(({ isReadOnly }) => !isReadOnly).map(({ name }) => name);
-  assert.deepEqual(writable, [...DYNAMIC_BROKER_CONFIGS.keys()]);
+  assert.deepEqual(writable, [...DYNAMIC_BROKER_CONFIGS.keys(), ...THROTTLED_RATES].sort());
   for (const entry of entries) {
     assert.ok(entry.documentation.length > 10, entry.name);
     // The effective value is that of the first synonym.

@@ -65,8 +65,6 @@ test("normalizeTopicConfig() accepts the no-effect configs that MirrorMaker, Ter
     "file.delete.delay.ms": "1000",
     "flush.messages": "1",
     "flush.ms": "1000",
-    "follower.replication.throttled.replicas": "0:1,1:1",
-    "leader.replication.throttled.replicas": "*",
     "min.insync.replicas": "2",
     "preallocate": "true",
     "remote.log.copy.disable": "true",

@@ -75,6 +75,7 @@ export class FakeBroker implements BrokerApi {
     electPreferred: async () => "leads_already",
     reassign: async () => {},
     moves: () => [],
+    throttle: async () => {},
     removeNode: async () => {},
     balance: async () => [],
     status: async () => ({
@@ -82,6 +83,7 @@ export class FakeBroker implements BrokerApi {
       voters: [],
       viewAgeMs: 0,
       moves: [],
+      throttle: null,
       troubles: [],
       isSafeToStop: true,
       unsafeReasons: [],

@@ -12,7 +12,11 @@ import type {
   ReplicaProblem,
 } from "../../metadata/cluster_status.ts";
 import { describeBrokerConfig } from "../../metadata/describe_config.ts";
-import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../../metadata/dynamic_broker_configs.ts";
+import {
+  type BrokerConfigChange,
+  DYNAMIC_BROKER_CONFIGS,
+  isDynamicBrokerConfig,
+} from "../../metadata/dynamic_broker_configs.ts";
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
 import type { ReassignmentRequest } from "../../metadata/topic_table.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../../partitions/counters.ts";
@@ -179,6 +183,20 @@ export const PLACEMENT_OPERATIONS = {
     awaitMetadata: "this_node",
   }),
 
+  /**
+   * Limits the bytes per second that each node sends and receives for reassignments, until none is in progress. Zero
+   * removes the limit.
+   */
+  throttle: operation({
+    handle: async (node: BrokerNode, bytesPerSecond: number): Promise<void> => {
+      if (node.member === null) return;
+      await node.requireFeature("reassignmentThrottle", "throttle reassignments");
+      await node.router.run(CLUSTER_RPCS.throttleReassignments, [bytesPerSecond]);
+    },
+    acl: onCluster("alter"),
+    route: "local",
+  }),
+
   /** Lists the reassignments that are in progress. */
   moves: syncOperation({ handle: ongoingReassignments, acl: onCluster("describe"), route: "local" }),
 
@@ -265,6 +283,32 @@ export const CLUSTER_RPCS = {
     idempotent: true,
   }),
 
+  throttleReassignments: internalOperation({
+    handle: async (node: BrokerNode, bytesPerSecond: number): Promise<void> => {
+      await node.nodeRegistry!.throttle.set(bytesPerSecond === 0 ? null : bytesPerSecond);
+    },
+    route: "controller",
+    rpcName: "throttleReassignments",
+    idempotent: true,
+    awaitMetadata: "this_node",
+  }),
+
+  /** For each reassignment of a partition that this node leads, the offsets that its new replicas have yet to copy. */
+  reassignmentProgress: internalOperation({
+    handle: async (node: BrokerNode): Promise<readonly (readonly [string, number])[]> =>
+      ongoingReassignments(node).flatMap(({ topic, partition, nodes, before }) => {
+        const replica = replicaOf(mustGet(node.topics, topic), partition);
+        if (!replica.isLeader) return [];
+        const lags = nodes.filter((id) => !before.includes(id) && id !== node.id).map((id) =>
+          replica.followers?.find((follower) => follower.node === id)?.lag ??
+            replica.highWatermark - replica.startOffset
+        );
+        return [[partitionName(topic, partition), lags.reduce((sum, lag) => sum + lag, 0)] as const];
+      }),
+    route: "explicit",
+    rpcName: "reassignmentProgress",
+  }),
+
   completeReassignments: internalOperation({
     handle: async (node: BrokerNode, topic: string, completed: readonly ReassignmentRequest[]): Promise<void> => {
       await node.topics.controller.finishMoves(topic, completed);
@@ -322,8 +366,12 @@ async function alterBrokerConfig(
   const { brokerConfigs, configDefaults } = node.topics;
   node.assertRunning();
   brokerConfigs.recordFor(change, configDefaults);
-  // Tools remove configs that were never set, such as replication throttles after a reassignment.
-  const isNoOp = !change.replacesConfig && !Object.keys(change.config).some((name) => DYNAMIC_BROKER_CONFIGS.has(name));
+  // Tools remove configs that were never set, such as replication throttles after a reassignment. Before the feature is
+  // enabled, no throttle can have been set.
+  const canChange = ([name, value]: [string, string | null]): boolean =>
+    value !== null || DYNAMIC_BROKER_CONFIGS.has(name) ||
+    (isDynamicBrokerConfig(name) && (node.member?.isEnabled("dynamicBrokerConfigs") ?? !brokerConfigs.isEmpty));
+  const isNoOp = !change.replacesConfig && !Object.entries(change.config).some(canChange);
   if (options?.validateOnly === true || isNoOp) return;
   await node.requireFeature("dynamicBrokerConfigs", "alter broker configs");
   await node.countErrors(node.router.run(CLUSTER_RPCS.alterBrokerConfig, [change]));
@@ -353,7 +401,17 @@ function reassignmentsOf({ entry: { name: topic, assignment, moves } }: Topic): 
   );
 }
 
+/** The remaining offsets by partition name. A partition is missing if its leader does not respond or is too old. */
+async function reassignmentProgress(node: BrokerNode): Promise<ReadonlyMap<string, number>> {
+  const leaders = ongoingReassignments(node).flatMap(({ topic, partition }) => node.leaderOf(topic, partition) ?? []);
+  const reports = [...new Set(leaders)].map((id) =>
+    node.router.call(id, CLUSTER_RPCS.reassignmentProgress, [], LIMITS.statusRequestMsMax).result.catch(() => [])
+  );
+  return new Map((await Promise.all(reports)).flat());
+}
+
 async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
+  const remaining = await reassignmentProgress(node);
   const unknowns: string[] = [];
   // Stale metadata would hide partitions and nodes.
   const { controller } = node.metadata;
@@ -386,7 +444,11 @@ async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
   return {
     ...view,
     voters,
-    moves: ongoingReassignments(node),
+    moves: ongoingReassignments(node).map((move) => ({
+      ...move,
+      remainingOffsets: remaining.get(partitionName(move.topic, move.partition)) ?? null,
+    })),
+    throttle: node.nodeRegistry?.throttle.bytesPerSecond ?? null,
     troubles,
     ...assessStopSafety(groups, reports, unknowns),
   };

@@ -154,14 +154,14 @@ export class ClusterAdmin {
 
   /**
    * Starts removing a node. The removal is complete when `status` no longer lists it. Rejects with `invalid_parameter`
-   * if the node cannot be removed.
+   * if the node cannot be removed. `throttle` limits all reassignments, in bytes per second and node; 0 removes the limit.
    */
-  async removeNode(node: NodeId): Promise<void> {
-    await this.#request("removeNode", { node }, emptyReply, LIMITS.forwardTimeoutMs);
+  async removeNode(node: NodeId, throttle?: number): Promise<void> {
+    await this.#request("removeNode", { node, throttle }, emptyReply, LIMITS.forwardTimeoutMs);
   }
 
   /** Returns the reassignments that balance the partitions, and starts them unless `dryRun` is true. */
-  async balance(dryRun: boolean): Promise<BalanceReply["moves"]> {
-    return (await this.#request("balance", { dryRun }, balanceReply, LIMITS.forwardTimeoutMs)).moves;
+  async balance(dryRun: boolean, throttle?: number): Promise<BalanceReply["moves"]> {
+    return (await this.#request("balance", { dryRun, throttle }, balanceReply, LIMITS.forwardTimeoutMs)).moves;
   }
 }

@@ -159,6 +159,10 @@ export class NodeController {
     };
   }
 
+  get #isReassigning(): boolean {
+    return this.#layout.topics.some(({ entry }) => [...entry.moves.values()].some((before) => before !== null));
+  }
+
   async #reconcile(): Promise<void> {
     const { nodes } = this.#options;
     this.#isReconciling = true;
@@ -170,6 +174,7 @@ export class NodeController {
       await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
       await this.#startReassignments(requiredReassignments(this.#layout));
       await this.#startReassignments(internalRackReassignments(this.#layout));
+      await nodes.throttle.expire(() => nodes.leaving.length === 0 && !this.#isReassigning);
     } catch (thrown) {
       ignoreExpected(thrown);
     }

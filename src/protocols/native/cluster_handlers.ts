@@ -92,11 +92,15 @@ export async function handleClusterStatus({ broker }: HandlerContext, payload: U
 }
 
 export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.placement.removeNode(readPayload(payload, removeNodeRequest).node);
+  const { node, throttle } = readPayload(payload, removeNodeRequest);
+  if (throttle !== undefined) await broker.placement.throttle(throttle);
+  await broker.placement.removeNode(node);
   return {};
 }
 
 export async function handleBalance({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  const moves = await broker.placement.balance(readPayload(payload, balanceRequest).dryRun);
+  const { dryRun, throttle } = readPayload(payload, balanceRequest);
+  if (throttle !== undefined && !dryRun) await broker.placement.throttle(throttle);
+  const moves = await broker.placement.balance(dryRun);
   return { moves: moves.map((move) => ({ ...move })) };
 }

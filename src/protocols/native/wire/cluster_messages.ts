@@ -4,14 +4,17 @@ import { expected, integer, partitionIndex, text } from "./fields.ts";
 
 const nodeId = integer(0, 2 ** 31 - 1);
 const topicPartition = { topic: text, partition: partitionIndex };
-const moves = z.lazy(() => z.array(z.object({ ...topicPartition, nodes: z.array(nodeId), before: z.array(nodeId) })));
+const move = () => ({ ...topicPartition, nodes: z.array(nodeId), before: z.array(nodeId) });
+const moves = z.lazy(() => z.array(z.object(move())));
+const throttle = integer(0, Number.MAX_SAFE_INTEGER).optional();
 
 export const clusterStatusRequest = z.object({});
 export const clusterStatusReply = z.lazy(() =>
   z.object({
     nodes: z.array(z.object({ id: nodeId, downMs: z.int().nullable(), isLeaving: z.boolean() })),
     viewAgeMs: z.int(),
-    moves,
+    moves: z.array(z.object({ ...move(), remainingOffsets: z.int().nullable().default(null) })),
+    throttle: z.int().nullable().default(null),
     problems: z.array(z.object({ ...topicPartition, node: nodeId, detail: text })),
     // Older versions do not send the remaining fields.
     voters: z.array(nodeId).default([]),
@@ -21,10 +24,10 @@ export const clusterStatusReply = z.lazy(() =>
   })
 );
 
-export const removeNodeRequest = z.object({ node: nodeId });
+export const removeNodeRequest = z.object({ node: nodeId, throttle });
 
 export const balanceRequest = z.lazy(() =>
-  z.object({ dryRun: z.boolean({ error: expected("true or false") }).default(false) })
+  z.object({ dryRun: z.boolean({ error: expected("true or false") }).default(false), throttle })
 );
 export const balanceReply = z.object({ moves });
 
