@@ -9,7 +9,7 @@ import type { NativeClient } from "../client/native/native_client.ts";
 import { INTERNAL_TOPICS } from "../metadata/internal_topics.ts";
 import type { Cancel } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
-import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
+import type { BalanceReply, ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
 import { clientFlags, CONNECTION, withBroker } from "./client_flags.ts";
 import {
@@ -41,6 +41,10 @@ const clusterFlags = () =>
     }),
     json: flag(trueOrFalse().default(false), { help: "(status) Print the status as JSON" }),
     dryRun: flag(trueOrFalse().default(false), { help: "(balance) Print the reassignments without starting them" }),
+    throttle: flag(integer(0, Number.MAX_SAFE_INTEGER).optional(), {
+      valueName: "N",
+      help: "(remove, balance) Bytes per second that each node sends or receives for reassignments; 0 is unlimited",
+    }),
     data: flag(text().min(1).default("./data"), {
       valueName: "DIR",
       help: "(recover) Data directory of the stopped node",
@@ -58,8 +62,8 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
   flags: {
     "": STATUS_FLAGS,
     status: STATUS_FLAGS,
-    remove: CONNECTION,
-    balance: [...CONNECTION, "dryRun"],
+    remove: [...CONNECTION, "throttle"],
+    balance: [...CONNECTION, "dryRun", "throttle"],
     recover: ["data", "unsafe"],
   },
 };
@@ -93,6 +97,8 @@ Examples:
   sentinel cluster recover --data ./data --unsafe`;
 
 const POLL_INTERVAL_MS = 250;
+/** How often `remove` and `balance` print the remaining offsets. */
+const PROGRESS_INTERVAL_MS = 2_000;
 /** Each status request makes every leader send a round of heartbeats. */
 const STATUS_INTERVAL_MS = 1_000;
 
@@ -194,12 +200,13 @@ async function readStatus(client: NativeClient): Promise<StatusReport> {
 }
 
 /** The output of `--json`. Unlike the tables, its lists are complete. */
-function statusDocument({ status, metadata: { clusterId, controller, brokers, down }, topics }: StatusReport): object {
+function statusDocument({ status, metadata, topics }: StatusReport): object {
+  const { clusterId, controller, brokers, down } = metadata;
   const nodes = status.nodes.map((node) => ({ ...[...brokers, ...down].find(({ id }) => id === node.id), ...node }));
   const underReplicated = topics.flatMap(({ name: topic, partitions }) =>
     partitions.filter(({ replicas, isr }) => isr.length < replicas.length).map((partition) => ({ topic, ...partition }))
   );
-  return { clusterId, controller, ...status, nodes, underReplicated };
+  return { clusterId, controller, ...status, nodes, underReplicated, rackRisks: rackRisks(metadata, topics) };
 }
 
 async function remove(context: CommandContext, flags: ClusterFlags, leaving: readonly NodeId[]): Promise<number> {
@@ -213,7 +220,7 @@ async function remove(context: CommandContext, flags: ClusterFlags, leaving: rea
   const at = brokers.findIndex(stays);
   await withClient(context, at > 0 ? withBroker(flags, brokers[at]!) : flags, async (client) => {
     for (const node of leaving) {
-      await client.placement.removeNode(node);
+      await client.placement.removeNode(node, flags.throttle);
       await context.output.lineNow(`Removing node ${node}: reassigning its replicas to other nodes`);
     }
     await waitForStatus(context, client, ({ nodes }) => nodes.every(stays));
@@ -224,7 +231,7 @@ async function remove(context: CommandContext, flags: ClusterFlags, leaving: rea
 
 function balance(context: CommandContext, flags: ClusterFlags): Promise<number> {
   return withClient(context, flags, async (client) => {
-    const moves = await client.placement.balance(flags.dryRun);
+    const moves = await client.placement.balance(flags.dryRun, flags.throttle);
     showMoves(context.output, flags.dryRun ? "Planned reassignments" : "Started reassignments", moves);
     if (!flags.dryRun) await waitForStatus(context, client, (status) => status.moves.length === 0);
     if (!flags.dryRun || moves.length === 0) context.output.line("Partitions are balanced");
@@ -232,19 +239,21 @@ function balance(context: CommandContext, flags: ClusterFlags): Promise<number> 
   });
 }
 
-/** Polls the cluster status until `isDone`, and prints the number of ongoing reassignments whenever it changes. */
+/** Polls the cluster status until `isDone`, and prints the progress of the reassignments. */
 async function waitForStatus(
   { output, platform }: CommandContext,
   client: NativeClient,
   isDone: (status: ClusterStatusReply) => boolean,
 ): Promise<void> {
-  let lastLine = "";
+  let [lastLine, lastLineMs] = ["", -Infinity];
   for (let status = await client.placement.status(); !isDone(status); status = await client.placement.status()) {
     const down = status.nodes.filter(({ downMs, isLeaving }) => downMs !== null && !isLeaving).map(({ id }) => id);
-    const line = `Reassignments in progress: ${status.moves.length}${
-      down.length > 0 ? `; nodes down: ${down.join(", ")}` : ""
-    }`;
-    if (line !== lastLine && status.moves.length + down.length > 0) await output.lineNow(lastLine = line);
+    const line = `${describeProgress(status)}${down.length > 0 ? `; nodes down: ${down.join(", ")}` : ""}`;
+    const isDue = line !== lastLine && platform.clock.monotonicMs() - lastLineMs >= PROGRESS_INTERVAL_MS;
+    if (isDue && status.moves.length + down.length > 0) {
+      [lastLine, lastLineMs] = [line, platform.clock.monotonicMs()];
+      await output.lineNow(line);
+    }
     await new Promise<void>((resolve) => void platform.clock.after(POLL_INTERVAL_MS, resolve));
   }
 }
@@ -271,7 +280,22 @@ function showStatus(output: Output, { status, metadata, topics }: StatusReport, 
     ["TOPIC", "PARTITION", "NODE", "REASON"],
     status.problems.map(({ topic, partition, node, detail }) => [topic, partition, node, detail]),
   );
-  showMoves(output, "Reassignments in progress", status.moves);
+  showList(
+    output,
+    describeProgress(status),
+    ["TOPIC", "PARTITION", "FROM", "TO", "OFFSETS LEFT"],
+    status.moves.map((
+      move,
+    ) => [move.topic, move.partition, move.before.join(), move.nodes.join(), move.remainingOffsets ?? "?"]),
+  );
+  showList(
+    output,
+    "Partitions that lose their quorum if one rack fails",
+    ["TOPIC", "PARTITION", "REPLICAS", "RACK"],
+    rackRisks(metadata, topics).map((
+      { topic, partition, replicas, rack },
+    ) => [topic, partition, replicas.join(), rack]),
+  );
   const { isSafeToStop, unsafeReasons, downtimeReasons } = status;
   if (isSafeToStop) return output.line("Any one node can be stopped safely");
   const isAccepted = allowsDowntime && unsafeReasons.length === 0;
@@ -282,7 +306,26 @@ function showStatus(output: Output, { status, metadata, topics }: StatusReport, 
   }
 }
 
-function showMoves(output: Output, title: string, moves: ClusterStatusReply["moves"]): void {
+function describeProgress({ moves, throttle }: ClusterStatusReply): string {
+  const known = moves.flatMap(({ remainingOffsets }) => remainingOffsets ?? []);
+  const left = `${known.length < moves.length ? "at least " : ""}${known.reduce((sum, each) => sum + each, 0)}`;
+  return `Reassignments in progress: ${moves.length}${known.length === 0 ? "" : `, ${left} offsets left to copy`}` +
+    (throttle === null ? "" : `, throttled to ${throttle} bytes/s`);
+}
+
+/** The partitions that tolerate the loss of a node, but not of a rack. */
+function rackRisks({ brokers, down }: MetadataReply, topics: readonly TopicMetadata[]) {
+  const racks = new Map([...brokers, ...down].map(({ id, rack }) => [id, rack]));
+  return topics.flatMap(({ name: topic, partitions }) =>
+    partitions.filter(({ replicas }) => replicas.length >= 3).flatMap(({ partition, replicas }) =>
+      [...Map.groupBy(replicas, (id) => racks.get(id))].flatMap(([rack, { length }]) =>
+        rack !== undefined && 2 * length >= replicas.length ? [{ topic, partition, replicas, rack }] : []
+      )
+    )
+  );
+}
+
+function showMoves(output: Output, title: string, moves: BalanceReply["moves"]): void {
   const rows = moves.map(({ topic, partition, before, nodes }) => [topic, partition, before.join(), nodes.join()]);
   showList(output, title, ["TOPIC", "PARTITION", "FROM", "TO"], rows);
 }
@@ -294,13 +337,22 @@ function showNodes(
 ): void {
   const without = `no controller for ${formatAge(viewAgeMs)}: metadata cannot be changed and this status may be stale`;
   output.line(`Cluster ${clusterId}, ${controller < 0 || viewAgeMs > 0 ? without : `controller ${controller}`}`);
-  const rows = [...brokers, ...down].sort((left, right) => left.id - right.id).map(({ id, http, ...address }) => {
+  const hasRacks = [...brokers, ...down].some(({ rack }) => rack !== undefined);
+  const ifRacks = (cell: string): string[] => hasRacks ? [cell] : [];
+  const rows = [...brokers, ...down].sort((left, right) => left.id - right.id).map(({ id, http, rack, ...address }) => {
     const { downMs, isLeaving } = nodes.find((node) => node.id === id) ?? {};
     const state = down.some((node) => node.id === id) ? `down for ${formatAge(downMs ?? 0)}` : "up";
     const role = voters.length === 0 ? "-" : voters.includes(id) ? "voter" : "observer";
-    return [String(id), formatAddress(address), http ?? "-", role, isLeaving === true ? `${state}, leaving` : state];
+    return [
+      String(id),
+      formatAddress(address),
+      http ?? "-",
+      ...ifRacks(rack ?? "-"),
+      role,
+      isLeaving === true ? `${state}, leaving` : state,
+    ];
   });
-  writeTable(output, [["NODE", "ADDRESS", "HTTP", "METADATA", "STATE"], ...rows]);
+  writeTable(output, [["NODE", "ADDRESS", "HTTP", ...ifRacks("RACK"), "METADATA", "STATE"], ...rows]);
 }
 
 function showUnderReplicated(output: Output, topics: readonly TopicMetadata[]): void {
