@@ -682,6 +682,10 @@ export const LIMITS = {
   commitCheckMs: 1_000,
   /** How long a request waits for this node to apply committed metadata. */
   metadataApplyMsMax: 30_000,
+  /** How often a leader looks for ISR changes to announce and log. Each check visits every partition. */
+  isrCheckMs: 500,
+  /** Unchanged ISRs are announced again after this long, in case an announcement was lost. */
+  isrRepeatMs: 10_000,
   /** Retry delay for a request while a leader is being elected. */
   ownerRetryMs: 25,
   /** How long a node waits to receive a metadata change that another node has already applied. */

@@ -30,6 +30,7 @@ import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
 import { ProduceService } from "../partitions/produce/produce_service.ts";
 import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
 import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
+import { ReplicationMonitor } from "../partitions/replication_monitor.ts";
 import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
 import type { Address } from "../platform/network.ts";
@@ -97,6 +98,7 @@ export class BrokerNode {
   readonly #hooks: BrokerHooks;
   readonly #maintenance: Maintenance;
   readonly #relay: Relay | null;
+  #monitor: ReplicationMonitor | null = null;
   #isServing = false;
   #hasCaughtUp = false;
   #closing: Promise<void> | null = null;
@@ -229,6 +231,7 @@ export class BrokerNode {
   /** Starts the shutdown by ending long polls and rejecting peer RPCs. Clients can still produce until `close`. */
   endWaits(): void {
     this.forwarder.stop();
+    this.#monitor?.stop();
     this.reassignmentReconciler.stop();
     this.nodeController?.stop();
     this.#isServing = false;
@@ -347,6 +350,9 @@ export class BrokerNode {
     });
     this.security.rejectUntil(() => this.controllerClient.catchUp());
     this.#relay?.start();
+    const { topics, metadata, platform: { clock } } = this;
+    this.#monitor = new ReplicationMonitor({ topics, metadata, clock, isrView: member.isrView, log: this.#hooks.log });
+    this.#monitor.start();
     this.reassignmentReconciler.start();
     this.nodeController?.start();
     this.#onControllerChange();

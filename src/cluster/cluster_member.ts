@@ -12,6 +12,7 @@ import type { ClusterNode, PeerAddress, PeerEvents, Peers } from "./peers.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitPolicy } from "./commit_policy.ts";
 import type { DiskMonitor } from "./disk_monitor.ts";
+import { IsrView } from "./isr_view.ts";
 import { RaftDriver, type RaftDriverOptions } from "./raft_driver.ts";
 import { ReplicationThrottle } from "./replication_throttle.ts";
 import type { VoteStore } from "./vote_store.ts";
@@ -39,6 +40,7 @@ export class ClusterMember {
   readonly node: NodeId;
   readonly initialVoters: readonly InitialVoter[];
   readonly view: ClusterView;
+  readonly isrView: IsrView;
   readonly clusterClock: ClusterClock;
   readonly throttle: ReplicationThrottle;
   readonly peers: Peers;
@@ -67,6 +69,7 @@ export class ClusterMember {
     this.peers = peers;
     const others = initialVoters.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers, options.rack);
+    this.isrView = new IsrView(this.node, others.map(({ id }) => id), peers);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
     const throttle = this.throttle = new ReplicationThrottle(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.
@@ -109,6 +112,7 @@ export class ClusterMember {
     const others = nodes.filter(({ id }) => id !== this.node);
     this.view.setOthers(others);
     this.throttle.setOthers(others.map(({ id }) => id));
+    this.isrView.setOthers(others.map(({ id }) => id));
     this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, removed);
   }
@@ -141,6 +145,7 @@ export class ClusterMember {
     this.#cluster.begin({
       onFrame: (from, frame, refCount) => {
         if (this.throttle.receive(from, frame)) return;
+        if (this.isrView.receive(from, frame)) return;
         if (!this.view.receive(from, frame) && !this.clusterClock.receive(from, frame)) {
           this.#driver.receive(from, frame, refCount);
         }
@@ -150,9 +155,13 @@ export class ClusterMember {
       isMetadataCurrent: () => this.#metadata?.isCurrent === true,
       onConnected: (node) => {
         this.clusterClock.sendTime(node);
+        this.isrView.sendTo(node);
         this.view.sendFullState(node);
       },
-      onStopped: (node) => this.#driver.nodeStopped(node),
+      onStopped: (node) => {
+        this.isrView.forget(node);
+        this.#driver.nodeStopped(node);
+      },
     });
   }
 

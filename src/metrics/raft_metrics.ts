@@ -1,7 +1,6 @@
 /** Cluster metrics from this node's point of view. A standalone broker reports a cluster of one node. */
 import type { NodeId } from "../base/ids.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import { inSync } from "../partitions/describe_topic.ts";
 import type { ClusterDescription } from "../partitions/types.ts";
 import { gauge, gauges } from "./prometheus_format.ts";
 
@@ -37,7 +36,7 @@ export function raftFamilies(broker: BrokerApi): string {
       const { end, highWatermark, followers = [] } = states[partition]!;
       sums.leader += 1;
       sums.uncommitted += end - highWatermark;
-      if (inSync(isr, followers).length < replicas.length) sums.underReplicated += 1;
+      if (isr.length < replicas.length) sums.underReplicated += 1;
       for (const { node, lag } of followers) lags.set(node, (lags.get(node) ?? 0) + lag);
     }
   }

@@ -1,5 +1,5 @@
 import type { NodeId } from "../base/ids.ts";
-import type { ClusterView } from "../cluster/cluster_view.ts";
+import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { ReplicaProblem } from "../metadata/cluster_status.ts";
 import type { Topic } from "./topic_registry.ts";
@@ -12,10 +12,11 @@ import type {
 } from "./types.ts";
 
 /**
- * Describes a topic for clients. A standalone broker (`view` is null) is the leader of all its partitions, even offline
- * ones. In a cluster, a leader that is down is reported as no leader, and replicas that are up are reported as in sync.
+ * Describes a topic for clients. A standalone broker (`member` is null) is the leader of all its partitions, even offline
+ * ones. In a cluster, a leader that is down is reported as no leader.
  */
-export function describeTopic(topic: Topic, nodeId: NodeId, view: ClusterView | null): TopicDescription {
+export function describeTopic(topic: Topic, nodeId: NodeId, member: ClusterMember | null): TopicDescription {
+  const view = member?.view ?? null;
   const { config, entry: { name, topicId, assignment, moves } } = topic;
   const partitions = topic.replicas.map((replica): PartitionDescription => {
     const { partition } = replica;
@@ -25,15 +26,15 @@ export function describeTopic(topic: Topic, nodeId: NodeId, view: ClusterView | 
     const localLeader = { node: replica.leader ?? nodeId, epoch: replica.epoch };
     const isKnown = view === null || (replica.leader !== null && view.isUp(replica.leader));
     const leader = isKnown ? localLeader : view.leaderOf(topicId, partition);
+    const isr = member?.isrView.of(topicId, replica, leader, originalReplicas ?? replicas) ?? replicas;
+    const down = replicas.filter((node) => view?.isUp(node) === false && !isr.includes(node));
     return {
       partition,
       leader: leader?.node ?? null,
       epoch: leader?.epoch ?? replica.epoch,
       replicas,
-      isr: replicas.filter((node) =>
-        (view?.isUp(node) ?? true) &&
-        (originalReplicas === null || originalReplicas.includes(node) || node === leader?.node)
-      ),
+      isr: replicas.filter((node) => isr.includes(node)),
+      ...down.length === 0 ? {} : { down },
       ...offlineOf(replica),
     };
   });
@@ -110,15 +111,10 @@ export async function topicsWithStates(
   return topics.map((topic, at) => ({
     ...topic,
     partitions: topic.partitions.map(({ partition, leader, epoch, replicas, isr }) => {
-      const { followers, ...state } = states[at]?.[partition] ?? deletedState(partition);
-      return { leader, epoch, replicas, isr: inSync(isr, followers), ...state };
+      const { followers: _, ...state } = states[at]?.[partition] ?? deletedState(partition);
+      return { leader, epoch, replicas, isr, ...state };
     }),
   }));
-}
-
-/** Filters the replicas that are up, which every node knows, to those in sync, which only the leader knows. */
-export function inSync(up: readonly NodeId[], followers: PartitionState["followers"] = []): NodeId[] {
-  return up.filter((node) => followers.every((follower) => follower.node !== node || follower.isInSync));
 }
 
 export async function withPartitionStates(

@@ -197,7 +197,10 @@ export interface PartitionDescription {
   readonly leader: NodeId | null;
   readonly epoch: Epoch;
   readonly replicas: readonly NodeId[];
+  /** The replicas that keep up with the leader; see `IsrView`. Empty if no leader is known. */
   readonly isr: readonly NodeId[];
+  /** The replicas on nodes that are down. Absent if there are none. */
+  readonly down?: readonly NodeId[];
   /** A human-readable reason, if this node's replica is offline because of corruption or a storage failure. */
   readonly offline?: string;
 }

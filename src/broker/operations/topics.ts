@@ -279,7 +279,7 @@ async function changedTopic(node: BrokerNode, name: string, hasNewPartitions: bo
 // -- Descriptions -----------------------------------------------------------------------------------------------------
 
 export function topicDescription(node: BrokerNode, topic: Topic): TopicDescription {
-  const description = describeTopic(topic, node.id, node.member?.view ?? null);
+  const description = describeTopic(topic, node.id, node.member);
   const inheritedConfig = node.topics.brokerConfigs.inheritedBy(description.name);
   return Object.keys(inheritedConfig).length === 0 ? description : { ...description, inheritedConfig };
 }

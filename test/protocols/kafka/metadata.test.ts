@@ -45,7 +45,7 @@ test("Metadata returns the brokers, controller, cluster id and requested topics"
 });
 
 test("partitionMetadata reports LEADER_NOT_AVAILABLE only without a leader or if the sole replica is offline", () => {
-  const known = { partition: 0, leader: 2, epoch: 5, replicas: [1, 2, 3], isr: [1, 2] };
+  const known = { partition: 0, leader: 2, epoch: 5, replicas: [1, 2, 3], isr: [1, 2], down: [3] };
   const expected = {
     partitionIndex: 0,
     leaderEpoch: 5,

@@ -145,6 +145,7 @@ export function partitionMetadata({
   epoch,
   replicas,
   isr,
+  down = [],
   offline,
 }: PartitionDescription): PartitionResponse {
   const isLost = offline !== undefined && replicas.length === 1;
@@ -157,6 +158,6 @@ export function partitionMetadata({
     leaderEpoch: Math.max(0, epoch),
     replicaNodes: replicas,
     isrNodes,
-    offlineReplicas: replicas.filter((node) => !isrNodes.includes(node)),
+    offlineReplicas: isLost ? replicas : down,
   };
 }
