@@ -20,6 +20,7 @@ import {
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
 import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
+import { withGuaranteedMinIsr } from "../metadata/topic_config.ts";
 import { NodeController } from "../partitions/controller/node_controller.ts";
 import { emptyCounters, LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import { FetchService } from "../partitions/fetch/fetch_service.ts";
@@ -29,8 +30,9 @@ import { FirstSequenceGuard } from "../partitions/produce/first_sequence_guard.t
 import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
 import { ProduceService } from "../partitions/produce/produce_service.ts";
 import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
-import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
 import { ReplicationMonitor } from "../partitions/replication_monitor.ts";
+import { abbreviate } from "../partitions/stop_safety.ts";
+import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
 import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
 import type { Address } from "../platform/network.ts";
@@ -183,6 +185,16 @@ export class BrokerNode {
     this.groups.open();
     this.#isServing = true;
     this.#maintenance.start();
+    this.#warnOfLoweredMinIsr();
+  }
+
+  #warnOfLoweredMinIsr(): void {
+    const names = [...this.topics.values()].filter(({ entry }) => withGuaranteedMinIsr(entry.config) !== entry.config)
+      .map(({ entry }) => entry.name);
+    if (names.length === 0) return;
+    const message = "min.insync.replicas above 2 is not supported, because a write needs a majority of the replicas. " +
+      `Set it to 2, which is the value in effect, on these topics: ${abbreviate(names)}`;
+    this.#hooks.log?.("warn", message);
   }
 
   /**

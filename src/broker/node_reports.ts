@@ -1,9 +1,10 @@
-/** Builds the report that a node gives about itself for the cluster status. */
+/** Builds the reports that a node gives about its replicas, for the cluster status and DescribeQuorum. */
 import { type NodeId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import { assertLeads } from "../cluster/offline_replica.ts";
 import { METADATA_TOPIC } from "../cluster/partition_store.ts";
 import type { Replica } from "../cluster/replica.ts";
-import type { ReplicaProblem } from "../metadata/cluster_status.ts";
+import type { QuorumDescription, QuorumReplica, ReplicaProblem } from "../metadata/cluster_status.ts";
 import { REPLICAS_DEFAULT } from "../metadata/replication_factor.ts";
 import { describeProblems, describeReplicaProblem } from "../partitions/describe_topic.ts";
 import type { LeaderReport, NodeReport, RequiredGroup } from "../partitions/stop_safety.ts";
@@ -87,6 +88,27 @@ export function replicaProblems({ id, topics, metadata, member }: BrokerNode): r
     ...isObserver ? [] : describeReplicaProblem(replica, id, downVoters),
     ...[...topics.values()].flatMap((topic) => describeProblems(topic, id, down)),
   ];
+}
+
+/** Fails with `not_leader` unless this node is the controller. */
+export async function describeQuorum({ id, metadata: { replica }, platform }: BrokerNode): Promise<QuorumDescription> {
+  await replica.confirmLeadership?.();
+  assertLeads(replica);
+  const { epoch, highWatermark, endOffset, followers = [], members } = replica;
+  const nowMs = platform.clock.nowMs();
+  const timeOf = (ageMs: number | undefined): number => ageMs === undefined ? -1 : Math.round(nowMs - ageMs);
+  const replicas: QuorumReplica[] = [
+    { node: id, endOffset, lastReplyMs: nowMs, caughtUpMs: nowMs },
+    ...followers.map(({ node, lag, replyAgeMs, caughtUpAgeMs }) => ({
+      node,
+      endOffset: replyAgeMs === undefined ? -1 : highWatermark - lag,
+      lastReplyMs: timeOf(replyAgeMs),
+      caughtUpMs: timeOf(caughtUpAgeMs),
+    })),
+  ];
+  const isVoter = ({ node }: QuorumReplica): boolean => members?.voters.some((voter) => voter.node === node) ?? true;
+  const observers = replicas.filter((each) => !isVoter(each));
+  return { leader: id, epoch, highWatermark, voters: replicas.filter(isVoter), observers };
 }
 
 /** The requests that every version serves. Both fail unless the node has caught up with the caller's metadata. */

@@ -4,9 +4,9 @@ import { SentinelError } from "../base/errors.ts";
 /** The only entry of `BrokerNode.notReadyReasons` once shutdown has started. */
 export const SHUTTING_DOWN = "The broker is shutting down";
 
-/** The part of a reason that needs no credentials. Paths, topic names and addresses belong after the first colon. */
+/** The part of a reason that needs no credentials. Paths, topic names and addresses belong after a colon or in parentheses. */
 export function publicSummaryOf(reason: string): string {
-  return reason.split(": ", 1)[0]!;
+  return reason.split(/: | \(/, 1)[0]!;
 }
 
 export function notReadyError(reasons: readonly string[]): SentinelError {

@@ -157,7 +157,7 @@ function topicConfigs(limits: typeof LIMITS, replicas: string): ConfigTuple[] {
   return [
     ["delete.topic.enable", "boolean", "true", "true", "Whether topics can be deleted"],
     ["default.replication.factor", "int", replicas, "1", "Default replication factor of new topics"],
-    ["min.insync.replicas", "int", "1", "1", "No effect: acks=all always waits for a quorum of the replicas"],
+    ["min.insync.replicas", "int", "1", "1", "At most 2: acks=all always waits for a majority of the replicas"],
     ["message.max.bytes", "int", String(limits.batchBytesDefaultMax), "1048588", "Maximum size of a record batch"],
     ["compression.type", "string", "producer", "producer", "Compression codec of stored batches"],
     ["compression.gzip.level", "int", "-1", "-1", "gzip level for batches that the broker compresses"],

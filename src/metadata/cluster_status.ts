@@ -1,4 +1,4 @@
-import type { NodeId, PartitionId } from "../base/ids.ts";
+import type { Epoch, NodeId, Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 
 /**
  * The result of a preferred leader election. `not_available` means that the preferred leader is down or has not caught
@@ -47,4 +47,21 @@ export interface OngoingReassignment {
   /** The target replicas. `before` lists the replicas from before the reassignment. */
   readonly nodes: readonly NodeId[];
   readonly before: readonly NodeId[];
+}
+
+/** The controller's view of the metadata log. Peers receive the fields by name, so they cannot be renamed. */
+export interface QuorumDescription {
+  readonly leader: NodeId;
+  readonly epoch: Epoch;
+  readonly highWatermark: Offset;
+  readonly voters: readonly QuorumReplica[];
+  readonly observers: readonly QuorumReplica[];
+}
+
+/** The offset and times are -1 if the replica has not replied to this controller. */
+export interface QuorumReplica {
+  readonly node: NodeId;
+  readonly endOffset: Offset;
+  readonly lastReplyMs: TimestampMs;
+  readonly caughtUpMs: TimestampMs;
 }

@@ -14,6 +14,7 @@ import {
   type TopicConfig,
   type TopicConfigDefaults,
   validateTopicSetting,
+  withGuaranteedMinIsr,
 } from "./topic_config.ts";
 import { TOPIC_SETTINGS, type TopicSettingName } from "./topic_config_definitions.ts";
 
@@ -164,7 +165,7 @@ export class DynamicBrokerConfigs {
     if (parsed === null) return false;
     const { node, config } = parsed;
     if (Object.keys(config).length === 0) this.#configs.delete(node);
-    else this.#configs.set(node, config);
+    else this.#configs.set(node, withGuaranteedMinIsr(config));
     this.#topicDefaults = Object.fromEntries(
       [...DYNAMIC_BROKER_CONFIGS].flatMap(([name, topicName]) =>
         this.synonymsOf(name).slice(0, 1).map(({ value }) => [topicName, value])

@@ -27,6 +27,18 @@ import {
 /** The configs that are set explicitly, even if to their default value. */
 export type TopicConfig = Readonly<Record<string, string>>;
 
+const MIN_ISR = "min.insync.replicas";
+/**
+ * The highest `min.insync.replicas` that a majority satisfies at every replication factor. As in Kafka, a partition with
+ * fewer replicas than the value needs all of them.
+ */
+const MIN_ISR_MAX = 2;
+
+/** Lowers a `min.insync.replicas` that an earlier version accepted to the value that is guaranteed. */
+export function withGuaranteedMinIsr(config: TopicConfig): TopicConfig {
+  return Number(config[MIN_ISR]) > MIN_ISR_MAX ? { ...config, [MIN_ISR]: String(MIN_ISR_MAX) } : config;
+}
+
 /** Broker-level defaults for configs that a topic does not set. */
 export interface TopicConfigDefaults {
   readonly durability: Durability;
@@ -156,6 +168,10 @@ function validateInteger(
   const min = name === "segment.bytes" ? Math.min(type.min, defaults.segmentBytesMin) : type.min;
   if (number < min) return `${invalidValue(name, value)}: Value must be at least ${min}`;
   if (!isLong && number > max) return `${invalidValue(name, value)}: Value must be no more than ${max}`;
+  if (name === MIN_ISR && number > MIN_ISR_MAX) {
+    return `${invalidValue(name, value)}: Value must be no more than ${MIN_ISR_MAX}. A write is acknowledged when a ` +
+      `majority of the replicas has it, so use ${2n * number - 1n} replicas to store it on at least ${number}`;
+  }
   if (name === "compression.gzip.level" && number === 0n) {
     return `${invalidValue(name, value)}: Value must be between 1 and 9 or equal to -1`;
   }
@@ -459,7 +475,7 @@ export function storedSettings(normalized: TopicConfig, { engine }: TopicConfigD
 
 /** A topic's explicit configs, plus its engine if that is not this broker's default. */
 export function reportedConfig({ engine, config }: StoredSettings, defaults: TopicConfigDefaults): TopicConfig {
-  return engine === defaults.engine ? config : { ...config, [STORAGE_ENGINE]: engine };
+  return withGuaranteedMinIsr(engine === defaults.engine ? config : { ...config, [STORAGE_ENGINE]: engine });
 }
 
 /**

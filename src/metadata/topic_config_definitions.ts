@@ -5,8 +5,8 @@
  *
  * - MirrorMaker, Terraform and Kafka Streams copy configs between topics. A config that has no effect in Sentinel is
  *   therefore still accepted, stored and described, and its definition is marked `isIgnored`. A config is rejected only
- *   if it would be a false promise: tiered storage without a bucket, or `flush.messages` with a durability that does
- *   not fsync before acknowledging.
+ *   if it would be a false promise: tiered storage without a bucket, `min.insync.replicas` above 2, or
+ *   `flush.messages` with a durability that does not fsync before acknowledging.
  * - Broker configs are listed in `broker_config.ts`. Those that are defaults of topic configs can be altered at runtime
  *   (`dynamic_broker_configs.ts`); the others are read-only.
  * - A config that is explicitly set to its default value is stored and reported as a topic override, as in Kafka.
@@ -206,9 +206,8 @@ export const TOPIC_SETTINGS = {
     default: "1",
     brokerName: "min.insync.replicas",
     documentation:
-      "Minimum number of replicas for a write with acks=all. No effect: such a write is acknowledged when a " +
-      "quorum (majority) of the replicas has it, whether this value is lower or higher",
-    isIgnored: true,
+      "Minimum number of replicas that store a write with acks=all, or all replicas if there are fewer. A write " +
+      "always needs a majority of the replicas, which satisfies 1 and 2. Higher values are rejected",
   },
   "preallocate": {
     type: BOOLEAN,

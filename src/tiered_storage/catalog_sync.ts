@@ -6,7 +6,7 @@ import { inParallel } from "../base/async.ts";
 import { type ErrorCode, isPlatformError, SentinelError } from "../base/errors.ts";
 import type { Offset } from "../base/ids.ts";
 import { isInternalTopic } from "../metadata/internal_topics.ts";
-import { isTiered, REMOTE_STORAGE, tieredStorageConflict } from "../metadata/topic_config.ts";
+import { isTiered, REMOTE_STORAGE, tieredStorageConflict, withGuaranteedMinIsr } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import {
@@ -190,7 +190,8 @@ async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog):
 }
 
 async function restoreTopic(tier: TieredStorage, topic: Catalog["topics"][number]): Promise<void> {
-  const { name, topicId, partitions, config } = topic;
+  const { name, topicId, partitions } = topic;
+  const config = withGuaranteedMinIsr(topic.config);
   const firstOffsets: Offset[] = [];
   await inParallel(isTiered(topic) ? partitions : 0, async (partition) => {
     firstOffsets[partition] = await adoptManifest(tier, folderOf(topicId, partition));

@@ -16,9 +16,10 @@ const words = (text: string): string[] => text.trim().split(/\s+/);
 const RPC_NAMES = words(`
   admitNode allocateProducerId alterBrokerConfig alterQuotas alterTopic append appendBarrier appendBatch changeLeases
   committedProducer createAcls createToken createTopic deleteAcls deleteRecordsBefore deleteTopic describeProducers
-  electPreferred fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups listOffset lookUpKey
-  ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce raiseFeatureLevel reassign reassignmentProgress removeNode
-  removePasswords reportNode retryDeadLetters revokeToken setPasswords takeLeases throttleReassignments waitForLeaders
+  describeQuorum electPreferred fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
+  listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce
+  raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
+  setPasswords takeLeases throttleReassignments waitForLeaders
 `);
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");
 

@@ -8,6 +8,7 @@ import {
   type ConfigChange,
   describedSettings,
   normalizeTopicConfig,
+  reportedConfig,
   validateTopicSetting,
 } from "../../src/metadata/topic_config.ts";
 import { type ConfigDefinition, TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
@@ -22,7 +23,6 @@ test("validateTopicSetting() accepts integers at their limits and rejects those 
     ["max.message.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
     ["message.timestamp.after.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
     ["message.timestamp.before.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
-    ["min.insync.replicas", "1", "2147483647", "Value must be at least 1", "Not a number of type INT"],
     ["retention.bytes", "-9223372036854775808", LONG_MAX, "Not a number of type LONG", "Not a number of type LONG"],
     ["retention.ms", "-1", LONG_MAX, "Value must be at least -1", "Not a number of type LONG"],
     ["segment.bytes", "1048576", "2147483647", "Value must be at least 1048576", "Not a number of type INT"],
@@ -65,7 +65,6 @@ test("normalizeTopicConfig() accepts the no-effect configs that MirrorMaker, Ter
     "file.delete.delay.ms": "1000",
     "flush.messages": "1",
     "flush.ms": "1000",
-    "min.insync.replicas": "2",
     "preallocate": "true",
     "remote.log.copy.disable": "true",
     "segment.index.bytes": "1024",
@@ -79,6 +78,14 @@ test("normalizeTopicConfig() accepts the no-effect configs that MirrorMaker, Ter
   for (const name of Object.keys(copied)) {
     assert.ok(documented.includes(`\`${name}\``), `docs/kafka.md must explain why ${name} has no effect`);
   }
+});
+
+test("min.insync.replicas is accepted only if a majority satisfies it, and a stored higher value is lowered", () => {
+  assert.deepEqual(["1", "2"].map((value) => validate("min.insync.replicas", value)), [null, null]);
+  assert.match(validate("min.insync.replicas", "0")!, /Value must be at least 1/);
+  assert.match(validate("min.insync.replicas", "3")!, /no more than 2.*use 5 replicas to store it on at least 3/);
+  const reported = reportedConfig({ engine: DEFAULTS.engine, config: { "min.insync.replicas": "3" } }, DEFAULTS);
+  assert.deepEqual(normalizeTopicConfig(reported, DEFAULTS), { "min.insync.replicas": "2" });
 });
 
 test("validateTopicSetting() rejects remote.storage.enable=true without a bucket, with Kafka's message", () => {

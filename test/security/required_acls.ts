@@ -45,6 +45,7 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
   AlterPartitionReassignments: ["alter cluster"],
   ListPartitionReassignments: ["describe cluster"],
   DescribeCluster: ["describe cluster"],
+  DescribeQuorum: ["describe cluster"],
   DescribeTopicPartitions: ["describe topic"],
   DescribeUserScramCredentials: ["describe cluster"],
   AlterUserScramCredentials: ["alter cluster"],

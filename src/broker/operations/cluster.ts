@@ -32,7 +32,7 @@ import type {
 } from "../../partitions/types.ts";
 import type { StoreStats } from "../../storage/key_value_store.ts";
 import type { BrokerNode } from "../broker_node.ts";
-import { replicaProblems, reportLegacyNode, reportNode, requiredGroups } from "../node_reports.ts";
+import { describeQuorum, replicaProblems, reportLegacyNode, reportNode, requiredGroups } from "../node_reports.ts";
 import { publicSummaryOf } from "../readiness.ts";
 import { internalOperation, onCluster, operation, property, syncOperation } from "./operation.ts";
 import { replicaStates, TOPIC_RPCS, topicDescription } from "./topics.ts";
@@ -195,6 +195,15 @@ export const PLACEMENT_OPERATIONS = {
     },
     acl: onCluster("alter"),
     route: "local",
+  }),
+
+  /** Returns the voters and observers of the metadata log, and how far each has replicated it. */
+  describeQuorum: operation({
+    handle: describeQuorum,
+    acl: onCluster("describe"),
+    route: "controller",
+    rpcName: "describeQuorum",
+    idempotent: true,
   }),
 
   /** Lists the reassignments that are in progress. */

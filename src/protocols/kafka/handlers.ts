@@ -13,6 +13,7 @@ import { describeClusterHandler } from "./handlers/describe_cluster.ts";
 import { describeConfigsHandler } from "./handlers/describe_configs.ts";
 import { describeGroupsHandler } from "./handlers/describe_groups.ts";
 import { describeLogDirsHandler } from "./handlers/describe_log_dirs.ts";
+import { describeQuorumHandler } from "./handlers/describe_quorum.ts";
 import { describeProducersHandler } from "./handlers/describe_producers.ts";
 import { describeTopicPartitionsHandler } from "./handlers/describe_topic_partitions.ts";
 import { electLeadersHandler } from "./handlers/elect_leaders.ts";
@@ -61,6 +62,7 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   describeGroupsHandler,
   describeLogDirsHandler,
   describeProducersHandler,
+  describeQuorumHandler,
   describeTopicPartitionsHandler,
   describeUserScramCredentialsHandler,
   electLeadersHandler,

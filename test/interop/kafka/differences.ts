@@ -29,7 +29,6 @@ const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
   39: "delegation tokens are not implemented",
   40: "delegation tokens are not implemented",
   41: "delegation tokens are not implemented",
-  55: "DescribeQuorum is not implemented; `sentinel cluster status` reports the quorum",
   57: "feature levels cannot be changed",
   64: "UnregisterBroker is not implemented",
   65: "transactions are not implemented",

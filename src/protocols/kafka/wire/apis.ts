@@ -32,6 +32,7 @@ import { incrementalAlterConfigsApi } from "./messages/incremental_alter_configs
 import { offsetDeleteApi } from "./messages/offset_delete.ts";
 import { describeClientQuotasApi } from "./messages/describe_client_quotas.ts";
 import { describeClusterApi } from "./messages/describe_cluster.ts";
+import { describeQuorumApi } from "./messages/describe_quorum.ts";
 import { describeProducersApi } from "./messages/describe_producers.ts";
 import { listConfigResourcesApi } from "./messages/list_config_resources.ts";
 import { listPartitionReassignmentsApi } from "./messages/list_partition_reassignments.ts";
@@ -77,6 +78,7 @@ export const KAFKA_APIS: readonly KafkaApi[] = [
   describeClientQuotasApi,
   describeClusterApi,
   describeProducersApi,
+  describeQuorumApi,
   listConfigResourcesApi,
   listPartitionReassignmentsApi,
   describeTopicPartitionsApi,

@@ -90,7 +90,7 @@ const VALID_ALTERATIONS: readonly (readonly [number, string, readonly Config[]])
   [TOPIC, "settings", [["retention.ms", 1, "ignored"], ["no.such", 1, null]]],
   [TOPIC, "settings", [["cleanup.policy", 2, "delete"]]],
   [TOPIC, "settings", [["cleanup.policy", 3, "compact"]]],
-  [TOPIC, "settings", [["min.insync.replicas", 0, "3"], ["unclean.leader.election.enable", 0, "true"]]],
+  [TOPIC, "settings", [["min.insync.replicas", 0, "2"], ["unclean.leader.election.enable", 0, "true"]]],
   [TOPIC, "settings", [["leader.replication.throttled.replicas", 2, "0:1"]]],
   [TOPIC, "settings", [["cleanup.policy", 0, ""], ["max.message.bytes", 0, "2147483647"]]],
   [BROKER, "1", []],
