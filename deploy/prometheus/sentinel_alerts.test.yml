@@ -72,6 +72,21 @@ tests:
               description: They are unavailable until a majority of replicas is back. See sentinel cluster status.
   - interval: 1m
     input_series:
+      # Two nodes report that node 3 is behind. Node 2 is within the limit, except briefly.
+      - { series: 'sentinel_clock_skew_seconds{job="sentinel",instance="a",node="3"}', values: "-120x10" }
+      - { series: 'sentinel_clock_skew_seconds{job="sentinel",instance="c",node="3"}', values: "-120x10" }
+      - { series: 'sentinel_clock_skew_seconds{job="sentinel",instance="a",node="2"}', values: "59x7 90x2" }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: SentinelClockSkew, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: SentinelClockSkew
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sentinel, node: "3" }
+            exp_annotations:
+              summary: The clock of node 3 is wrong by 2m 0s
+              description: The cluster ignores it while a majority of the clocks is correct. Synchronize it with NTP.
+  - interval: 1m
+    input_series:
       - { series: 'sentinel_bucket_failures_total{instance="always"}', values: "0+1x20" }
       - { series: 'sentinel_bucket_failures_total{instance="once"}', values: "0x17 3x3" }
     alert_rule_test:

@@ -29,6 +29,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
           description: "Do not stop another node. sentinel_raft_follower_lag shows which node is lagging."
+      - alert: SentinelClockSkew
+        expr: max by (job, node) (abs(sentinel_clock_skew_seconds)) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of node {{ $labels.node }} is wrong by {{ $value | humanizeDuration }}"
+          description: "The cluster ignores it while a majority of the clocks is correct. Synchronize it with NTP."
       - alert: SentinelDiskFull
         expr: sentinel_disk_free_bytes / sentinel_disk_size_bytes < 0.1
         for: 5m

@@ -656,6 +656,8 @@ export const LIMITS = {
   clockSyncIntervalMs: 10_000,
   /** A wall clock further than this from the cluster median is considered wrong. Far above any network delay. */
   clockSkewMsMax: 60_000,
+  /** A node's clock skew is reported only if its last report is this recent. Allows for two lost reports. */
+  clockReportAgeMsMax: 35_000,
   /** A node is considered down after this long without traffic. Only node listings and replica placement use this. */
   peerUpMsMax: 3_000,
   /**

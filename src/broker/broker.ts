@@ -6,6 +6,7 @@ import { DiskMonitor } from "../cluster/disk_monitor.ts";
 import { committedProducer, type PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { mustGet, type OpenReport, replicaOf } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { SecurityStore } from "../security/security_store.ts";
@@ -29,6 +30,8 @@ export class Broker extends Dispatcher {
   /** Buffers for incoming frames and for the batches that the broker builds. */
   readonly buffers: BufferPool;
   readonly counters: BrokerCounters;
+  /** The clock for record timestamps and expiry. See `ClusterClock`. */
+  readonly clusterClock: Clock;
   readonly #node: BrokerNode;
 
   private constructor(node: BrokerNode) {
@@ -38,6 +41,7 @@ export class Broker extends Dispatcher {
     this.securityStore = node.security;
     this.buffers = node.buffers;
     this.counters = node.counters;
+    this.clusterClock = node.clusterClock;
   }
 
   /**

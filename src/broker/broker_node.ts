@@ -35,6 +35,7 @@ import { abbreviate } from "../partitions/stop_safety.ts";
 import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
 import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { SecurityStore } from "../security/security_store.ts";
@@ -69,6 +70,8 @@ export class BrokerNode {
   readonly nodeRegistry: NodeRegistry | null;
   readonly nodeController: NodeController | null;
 
+  /** See `ClusterClock`. The local clock on a standalone broker. */
+  readonly clusterClock: Clock;
   readonly buffers: BufferPool;
   readonly produceService: ProduceService;
   readonly idempotency: IdempotencyCoordinator;
@@ -135,12 +138,12 @@ export class BrokerNode {
     const { counters, produceStages: stageLatencies, router } = this;
     const onError = (error: SentinelError): void => this.#onBackgroundError(error);
     const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
-    const shared = { topics, clock, compression, counters };
+    // Timestamps and expiry use the cluster's clock, so that they do not depend on which node is the leader.
+    const clusterClock = this.clusterClock = member?.clusterClock ?? clock;
+    const shared = { topics, clock: clusterClock, compression, counters };
     const produceOptions = { ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies };
     const produceService = new ProduceService(produceOptions);
-    // Expiry and retention use the cluster's clock, so that they do not depend on which node is the leader.
-    const clusterClock = member?.clusterClock ?? clock;
-    const coordinators = { ...shared, clock: clusterClock, partitionClient: () => this.partitionClient, onError };
+    const coordinators = { ...shared, partitionClient: () => this.partitionClient, onError };
     this.produceService = produceService;
     this.idempotency = new IdempotencyCoordinator({ ...coordinators, produceService, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });

@@ -77,7 +77,7 @@ export async function openStorage(
     const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
     const security = new SecurityStore({
       metadata,
-      clock,
+      clock: member?.clusterClock ?? clock,
       random,
       isAuthRequired: settings.secretFile !== undefined,
       ...(onFirstAcl === undefined ? {} : { onFirstAcl }),

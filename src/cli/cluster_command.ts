@@ -340,16 +340,20 @@ function showNodes(
   const hasRacks = [...brokers, ...down].some(({ rack }) => rack !== undefined);
   const ifRacks = (cell: string): string[] => hasRacks ? [cell] : [];
   const rows = [...brokers, ...down].sort((left, right) => left.id - right.id).map(({ id, http, rack, ...address }) => {
-    const { downMs, isLeaving } = nodes.find((node) => node.id === id) ?? {};
+    const { downMs, isLeaving, clockSkewMs } = nodes.find((node) => node.id === id) ?? {};
     const state = down.some((node) => node.id === id) ? `down for ${formatAge(downMs ?? 0)}` : "up";
     const role = voters.length === 0 ? "-" : voters.includes(id) ? "voter" : "observer";
+    const states = isLeaving === true ? [state, "leaving"] : [state];
+    if (clockSkewMs !== undefined) {
+      states.push(`clock ${formatAge(Math.abs(clockSkewMs))} ${clockSkewMs > 0 ? "ahead" : "behind"}`);
+    }
     return [
       String(id),
       formatAddress(address),
       http ?? "-",
       ...ifRacks(rack ?? "-"),
       role,
-      isLeaving === true ? `${state}, leaving` : state,
+      states.join(", "),
     ];
   });
   writeTable(output, [["NODE", "ADDRESS", "HTTP", ...ifRacks("RACK"), "METADATA", "STATE"], ...rows]);

@@ -70,7 +70,12 @@ export class ClusterMember {
     const others = initialVoters.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers, options.rack);
     this.isrView = new IsrView(this.node, others.map(({ id }) => id), peers);
-    this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
+    this.clusterClock = new ClusterClock(clock, {
+      ...options,
+      node: this.node,
+      others: others.map(({ id }) => id),
+      peers,
+    });
     const throttle = this.throttle = new ReplicationThrottle(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata can be stale, and a leader acting on it would undo completed reassignments.
     const isAssignmentCurrent = (): boolean => this.#metadata?.isCurrent ?? true;
@@ -80,7 +85,15 @@ export class ClusterMember {
     this.#diskMonitor = options.diskMonitor;
     if (this.#diskMonitor !== undefined) this.#diskMonitor.onChange = () => this.#onDiskChange(options.log);
     const hooks = { isDiskStalled, isAssignmentCurrent, onRebuild, isAbandoned };
-    this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, throttle, votes, peers });
+    this.#driver = new RaftDriver({
+      ...options,
+      ...hooks,
+      clock: this.clusterClock,
+      node: this.node,
+      throttle,
+      votes,
+      peers,
+    });
   }
 
   /** Describes the disk operation that hung, or null while the disk is healthy. */

@@ -104,8 +104,8 @@ export class LocalReplica implements Replica, LogListener {
     const { compaction } = log;
     this.compaction = {
       need: (nowMs) => compaction.need(this.#compactionBounds(nowMs)),
-      compact: (nowMs, tools) =>
-        compaction.compact(this.#compactionBounds(nowMs), tools).catch((thrown: unknown) => {
+      compact: (nowMs, tools, latestMs = nowMs) =>
+        compaction.compact({ ...this.#compactionBounds(nowMs), latestMs }, tools).catch((thrown: unknown) => {
           if (isCorruption(thrown)) this.onCorruption(thrown);
           throw thrown;
         }),

@@ -44,7 +44,8 @@ export interface AppendOptions {
 /** Compacts the committed part of a partition. See `LogCompaction`. */
 export interface ReplicaCompaction {
   need(nowMs: TimestampMs): Promise<CompactionNeed | null>;
-  compact(nowMs: TimestampMs, tools: CompactionTools): Promise<CompactionResult>;
+  /** See `CompactionBounds` for the two times. */
+  compact(nowMs: TimestampMs, tools: CompactionTools, latestMs?: TimestampMs): Promise<CompactionResult>;
 }
 
 /** The leader's view of a follower. */

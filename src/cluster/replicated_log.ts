@@ -1,5 +1,5 @@
-import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
-import type { Clock } from "../platform/clock.ts";
+import type { Epoch, Offset, ReplicaId, TimestampMs } from "../base/ids.ts";
+import { type Clock, expiryTimeOf } from "../platform/clock.ts";
 import type { LogBatch, LogHealth, RaftLog, VoterSet } from "../raft/raft_log.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { controlRecordKey, LEADER_CHANGE_TYPE, leaderChange } from "../schema/internal/raft_records.ts";
@@ -122,16 +122,21 @@ export class ReplicatedLog implements RaftLog {
     this.#log.requestSync();
   }
 
+  /** Never in the future, because a segment that starts with such a batch would not roll until then. */
+  get #controlTimestamp(): TimestampMs {
+    return expiryTimeOf(this.#clock);
+  }
+
   appendLeaderChange(epoch: Epoch, { node }: ReplicaId): void {
     const voters = this.voters.map((voter) => ({ voterId: voter.node }));
     const value = leaderChange.encode({ version: 0, leaderId: node, voters, grantingVoters: [] }, 0);
     const key = controlRecordKey.encodeVersioned({ type: LEADER_CHANGE_TYPE }, 0);
-    this.#log.appendAsLeader(buildRaftBatch(key, value, this.#clock.nowMs(), epoch), epoch);
+    this.#log.appendAsLeader(buildRaftBatch(key, value, this.#controlTimestamp, epoch), epoch);
     this.#log.requestSync();
   }
 
   appendVoters(epoch: Epoch, voters: VoterSet): void {
-    this.#log.appendAsLeader(buildVotersBatch(voters, this.#clock.nowMs(), epoch), epoch);
+    this.#log.appendAsLeader(buildVotersBatch(voters, this.#controlTimestamp, epoch), epoch);
     this.#log.requestSync();
   }
 

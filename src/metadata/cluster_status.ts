@@ -21,8 +21,14 @@ export interface ClusterStatus extends StopSafety {
   readonly voters: readonly NodeId[];
   /**
    * `downMs` is the minimum time for which the node has been unreachable from the responding node, or null if it is up.
+   * `clockSkewMs` is set if the node's clock is wrong; see `ClockSkew`.
    */
-  readonly nodes: readonly { readonly id: NodeId; readonly downMs: number | null; readonly isLeaving: boolean }[];
+  readonly nodes: readonly {
+    readonly id: NodeId;
+    readonly downMs: number | null;
+    readonly isLeaving: boolean;
+    readonly clockSkewMs?: number | undefined;
+  }[];
   /** The time since the responding node was last in contact with a controller, or 0 if it is in contact now. */
   readonly viewAgeMs: number;
   /** `remainingOffsets` is the sum over the new replicas, or null if the partition's leader did not report it. */

@@ -19,6 +19,15 @@ export function clusterFamilies({ nodes, down, controller, controllerEpoch }: Cl
     );
 }
 
+export function clockFamilies(broker: BrokerApi): string {
+  const { clockSkews = [{ node: broker.describeCluster().nodes[0]?.id ?? 0, skewMs: 0 }] } = broker.nodeStats();
+  return gauges(
+    "sentinel_clock_skew_seconds",
+    "How far each node's clock is ahead of the median of all clocks. Negative if it is behind",
+    clockSkews.map(({ node, skewMs }) => [{ node }, skewMs / 1_000]),
+  );
+}
+
 /**
  * Covers all partitions, including those of internal topics. Replication state is known only to a partition's leader,
  * so only that node reports it.

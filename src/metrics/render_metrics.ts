@@ -10,7 +10,7 @@ import type { BrokerCounters } from "../partitions/types.ts";
 import { counter, family, gauge, histograms } from "./prometheus_format.ts";
 import { lsmFamilies, nodeFamilies, type NodeMetrics } from "./node_metrics.ts";
 import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_metrics.ts";
-import { clusterFamilies, raftFamilies } from "./raft_metrics.ts";
+import { clockFamilies, clusterFamilies, raftFamilies } from "./raft_metrics.ts";
 
 /** The groups of metrics that a scrape can select. `node` contains those with a fixed number of series. */
 export const COLLECTORS = ["node", "raft", "partitions", "groups", "keys"] as const;
@@ -79,7 +79,7 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       {},
       fetchLatency,
     ]]) +
-    httpFamilies(extra) + clusterFamilies(broker.describeCluster()) +
+    httpFamilies(extra) + clusterFamilies(broker.describeCluster()) + clockFamilies(broker) +
     (extra.node === undefined ? "" : nodeFamilies(extra.node, produceStages)) +
     gauge("sentinel_idempotency_keys", "Idempotency keys currently retained", counters.idempotencyKeys) +
     counter(

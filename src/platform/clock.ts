@@ -12,4 +12,23 @@ export interface Clock {
    * `run` is called on the next event-loop tick, which is how long-running work yields.
    */
   after(delayMs: number, run: () => void): Cancel;
+  /** Implemented by a clock that is checked against other clocks. Null while too few of them are known. */
+  bounds?(): TimeBounds | null;
+}
+
+/** The range in which the true wall time lies. */
+export interface TimeBounds {
+  readonly earliestMs: number;
+  readonly latestMs: number;
+}
+
+export function timeBoundsOf(clock: Clock): TimeBounds | null {
+  if (clock.bounds !== undefined) return clock.bounds();
+  const nowMs = clock.nowMs();
+  return { earliestMs: nowMs, latestMs: nowMs };
+}
+
+/** The time to use for deleting data by age: one that has certainly passed. 0 while unknown, so that nothing expires. */
+export function expiryTimeOf(clock: Clock): number {
+  return timeBoundsOf(clock)?.earliestMs ?? 0;
 }

@@ -441,7 +441,7 @@ class ServerParts implements Server {
       openGrpcSession: (hooks, peer, tls) =>
         new GrpcSession({
           ...this.#callers,
-          clock,
+          clock: this.broker.clusterClock,
           compression,
           requestTimes: this.#requestTimes,
           onInternalError,

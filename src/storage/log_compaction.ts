@@ -17,6 +17,8 @@ export interface AbortedTransaction {
 /** Replica state that limits a compaction pass. */
 export interface CompactionBounds {
   readonly nowMs: TimestampMs;
+  /** If the time is uncertain, `nowMs` is the earliest that it can be. Delete horizons start at this time instead. */
+  readonly latestMs?: TimestampMs;
   /**
    * The lower of the high watermark and the last stable offset. Records at or above it are not removed and do not
    * supersede older records.

@@ -36,7 +36,7 @@ export interface RetainedLog<Kind extends RetainedSegment> {
   readonly seen: Map<Offset, SeenSegment>;
 }
 
-/** The time at which retention first saw a segment with this end offset. */
+/** The time at which retention first saw a segment with this end offset, or 0 if the time was unknown. */
 export interface SeenSegment {
   readonly endOffset: Offset;
   readonly sinceMs: TimestampMs;
@@ -78,7 +78,7 @@ function trackSegments<Kind extends RetainedSegment>({ seen, segments }: Retaine
   seen.clear();
   for (const { baseOffset, endOffset } of segments) {
     const known = before.get(baseOffset);
-    seen.set(baseOffset, known?.endOffset === endOffset ? known : { endOffset, sinceMs: nowMs });
+    seen.set(baseOffset, known?.endOffset === endOffset && known.sinceMs > 0 ? known : { endOffset, sinceMs: nowMs });
   }
 }
 

@@ -16,6 +16,7 @@ import { type Epoch, type Offset, partitionName, type TimestampMs } from "../bas
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
 import { notLeader, outOfRange } from "../cluster/replica.ts";
+import { expiryTimeOf } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { Mutex } from "../base/async.ts";
 import { isCorruption } from "../storage/corruption.ts";
@@ -252,7 +253,7 @@ export class RemotePartition implements RemoteLog {
       await this.#updateManifest((manifest) => this.#trimmed(manifest, offset));
     }
     if (this.isLeader) await replica.trimLocalBefore(this.startOffset);
-    await replica.applyRetention(this.#tier.clock.nowMs());
+    await replica.applyRetention(expiryTimeOf(this.#tier.broker.clusterClock));
     if (this.endOffset < localStartOffset) {
       const gap = `${this.#manifestObject.name} is missing offsets ${this.endOffset} to ${localStartOffset}`;
       throw new SentinelError("storage_error", `${gap}: the bucket is an outdated copy`);
@@ -292,7 +293,7 @@ export class RemotePartition implements RemoteLog {
   }
 
   async #copySegment(segment: Segment): Promise<void> {
-    const { bucket, clock, random } = this.#tier;
+    const { broker, bucket, clock, random } = this.#tier;
     const { storage, log, replica } = this.#local;
     if (this.#manifest!.segments.length >= BUCKET_LIMITS.segmentsMax) {
       throw new SentinelError(
@@ -308,7 +309,7 @@ export class RemotePartition implements RemoteLog {
     }
     const upload = this.#upload;
     const { starts } = log.epochs.below(segment.endOffset);
-    const target = { bucket, folder: this.#folder, name: upload.name, nowMs: clock.nowMs() };
+    const target = { bucket, folder: this.#folder, name: upload.name, nowMs: broker.clusterClock.nowMs() };
     const done = upload.done ??= await uploadSegment(storage, segment, target).catch((thrown: unknown) => {
       if (isCorruption(thrown) && storage.segments.includes(segment)) replica.onCorruption(thrown);
       throw thrown;
@@ -329,7 +330,7 @@ export class RemotePartition implements RemoteLog {
    * kept.
    */
   async #retainedFrom(manifest: Manifest): Promise<Offset> {
-    const { log, replica: { retention }, storage } = this.#local;
+    const { replica: { retention }, storage } = this.#local;
     const upTo = endOf(manifest);
     const pending = storage.segments.filter(({ endOffset }) => endOffset > upTo);
     const segments = [...manifest.segments, ...pending].map((segment, at, all) => {
@@ -347,7 +348,7 @@ export class RemotePartition implements RemoteLog {
       seen: new Map(),
       maxTimestampOf: async ({ newest }) => newest,
       batchAt: async () => undefined,
-    }, log.clock.nowMs());
+    }, expiryTimeOf(this.#tier.broker.clusterClock));
     // Raft control batches after the last deleted record stay, so that a consumer positioned there is still in range.
     return manifest.segments.reduceRight(
       (offset, { endOffset, visibleEndOffset = endOffset }) =>

@@ -1,5 +1,6 @@
 /** Operations on this node and on the cluster: status, broker configs, membership and replica placement. */
 import { CLUSTER } from "../../base/acl_rule.ts";
+import type { ClockSkew } from "../../cluster/cluster_clock.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -52,6 +53,8 @@ export interface NodeStats {
   readonly startedMonotonicMs: number;
   /** Null if the node has no LSM store. */
   readonly lsm: StoreStats | null;
+  /** Absent on a standalone broker. */
+  readonly clockSkews?: readonly ClockSkew[] | undefined;
 }
 
 export const CLUSTER_OPERATIONS = {
@@ -92,6 +95,7 @@ export const CLUSTER_OPERATIONS = {
       produceStages: node.produceStages,
       startedMonotonicMs: node.startedMonotonicMs,
       lsm: node.lsmStore.existing?.stats() ?? null,
+      clockSkews: node.member?.clusterClock.skews,
     }),
     acl: onCluster("describe"),
     route: "local",

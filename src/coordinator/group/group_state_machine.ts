@@ -14,7 +14,7 @@ import { assert } from "../../base/assert.ts";
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
-import type { Cancel, Clock } from "../../platform/clock.ts";
+import { type Cancel, type Clock, timeBoundsOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
 import { ClassicGroup, emptyTotals, type GroupOffset } from "./classic_group.ts";
@@ -167,7 +167,9 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
 
   /** Deletes expired offsets and groups. */
   expire(): void {
-    const now = this.now;
+    const time = timeBoundsOf(this.#options.clock);
+    if (time === null) return;
+    const now = { ...this.now, wallMs: time.earliestMs };
     for (const entry of [...this.#entries.values()]) {
       entry.group.expire(now);
       this.#processEffects(entry);

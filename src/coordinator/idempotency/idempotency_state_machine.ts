@@ -21,7 +21,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
-import type { Clock } from "../../platform/clock.ts";
+import { type Clock, expiryTimeOf } from "../../platform/clock.ts";
 import type { RecordInput } from "../../records/record.ts";
 import { PRODUCER_EPOCH_MAX, type ProducerState, sequenceAfter } from "../../storage/producer_states.ts";
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
@@ -115,7 +115,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
 
   onLoaded(): void {
     const { topics, clock, onError } = this.#options;
-    this.#table.expire(clock.nowMs());
+    this.#table.expire(expiryTimeOf(clock));
     // Resolve unreplicated topics now, before the partitions can expire the producer state that predates the crash.
     for (const { scopedKey, status } of [...this.#table.interrupted()]) {
       const topicId = topicIdOf(scopedKey);
@@ -156,7 +156,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const { topic, hash, options } = request;
     const { clock, counters } = this.#options;
     for (const done of options.doneKeys ?? []) this.#releaseCompleted(scopedKey(topic.entry.topicId, done));
-    const found = this.#table.find(request.scopedKey, hash, clock.nowMs());
+    const found = this.#table.find(request.scopedKey, hash, expiryTimeOf(clock));
     if (found?.state === "completed") {
       counters.idempotencyReplays += 1;
       return { replayed: true, outcomes: outcomesOfResult(topic, found.result) };
@@ -195,7 +195,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const route = routeOf(remaining);
     const nowMs = this.#options.clock.nowMs();
     const splitRecords = remaining.map((run) => splitIntoBatches(run, topic.settings, nowMs));
-    this.#table.begin(scopedKey, hash, route.length + remaining.length, nowMs);
+    this.#table.begin(scopedKey, hash, route.length + remaining.length, expiryTimeOf(this.#options.clock));
     return this.#attempt({ ...request, route, landed: [], remaining, splitRecords, before: null }, nowMs);
   }
 
@@ -203,7 +203,12 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const { topic, records, scopedKey, hash } = request;
     const { route, runs } = found.intent;
     const nowMs = this.#options.clock.nowMs();
-    this.#table.begin(scopedKey, hash, route.length + runs.length + found.intent.landed.length, nowMs);
+    this.#table.begin(
+      scopedKey,
+      hash,
+      route.length + runs.length + found.intent.landed.length,
+      expiryTimeOf(this.#options.clock),
+    );
     let attempt: Attempt;
     try {
       const landed = found.landed ?? await this.#storedRanges(topic, found.intent);

@@ -120,13 +120,19 @@ export class NodeController {
     const { clock, nodes: { ids, leaving }, metadata: { controller }, member: { view } } = this.#options;
     const nowMs = clock.monotonicMs();
     if (controller !== null && view.isUp(controller)) this.#controllerSeenMs = nowMs;
+    const skews = this.#options.member.clusterClock.skews.filter(({ skewMs }) =>
+      Math.abs(skewMs) > LIMITS.clockSkewMsMax
+    );
+    for (const id of this.#lastSeenMs.keys()) if (!ids.includes(id)) this.#lastSeenMs.delete(id);
     const nodes = ids.map((id) => {
+      const skew = skews.find(({ node }) => node === id);
       const isUp = view.isUp(id);
       if (isUp || !this.#lastSeenMs.has(id)) this.#lastSeenMs.set(id, nowMs);
       return {
         id,
         downMs: isUp ? null : Math.round(nowMs - this.#lastSeenMs.get(id)!),
         isLeaving: leaving.includes(id),
+        ...skew && { clockSkewMs: skew.skewMs },
       };
     });
     return { nodes, viewAgeMs: Math.round(nowMs - this.#controllerSeenMs) };

@@ -8,7 +8,7 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { Replica } from "../../cluster/replica.ts";
-import type { Cancel, Clock } from "../../platform/clock.ts";
+import { type Cancel, type Clock, expiryTimeOf, timeBoundsOf } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { CompactionTools } from "../../storage/log_compaction.ts";
 import type { MaintenanceTask } from "./maintenance.ts";
@@ -76,7 +76,7 @@ export class Compactor implements MaintenanceTask {
 
   /** Returns the partitions that are due, dirtiest first. Returns none during shutdown. */
   async #findDue(done: ReadonlySet<Replica>): Promise<Replica[]> {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = expiryTimeOf(this.#clock);
     const found: { readonly replica: Replica; readonly dirtyRatio: number }[] = [];
     for (const replica of this.#compacted()) {
       if (this.#isStopping) return [];
@@ -101,9 +101,12 @@ export class Compactor implements MaintenanceTask {
   async #compact(replica: Replica): Promise<boolean> {
     const { counters } = this.#options;
     const clock = this.#clock;
+    const time = timeBoundsOf(clock);
+    // Without the time, a pass can neither expire tombstones nor set their delete horizon.
+    if (time === null) return false;
     const startedMs = clock.monotonicMs();
     try {
-      const result = await replica.compaction!.compact(clock.nowMs(), this.#tools);
+      const result = await replica.compaction!.compact(time.earliestMs, this.#tools, time.latestMs);
       counters.compactionReadBytes += result.readBytes;
       counters.compactionWrittenBytes += result.writtenBytes;
       counters.compactionRemovedRecords += result.removedRecords;

@@ -2,7 +2,7 @@ import { asSentinelError, PlatformError, SentinelError } from "../../base/errors
 import { partitionName } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
 import { LSM_DIRECTORY, type SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
-import type { Cancel, Clock } from "../../platform/clock.ts";
+import { type Cancel, type Clock, expiryTimeOf } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Topic, TopicRegistry } from "../topic_registry.ts";
 import type { BrokerCounters } from "../types.ts";
@@ -142,7 +142,7 @@ export class Retention implements MaintenanceTask {
     const { clock, onError } = this.#options;
     for (const replica of replicas) {
       try {
-        await replica.applyRetention(clock.nowMs());
+        await replica.applyRetention(expiryTimeOf(clock));
       } catch (thrown) {
         if (!(thrown instanceof SentinelError || thrown instanceof PlatformError)) throw thrown;
         onError(asSentinelError(thrown));

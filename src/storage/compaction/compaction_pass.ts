@@ -93,7 +93,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
       mapEnd,
       nowMs: bounds.nowMs,
       tombstonesBelow: bounds.tombstonesBelow ?? Infinity,
-      deleteHorizonMs: Math.min(DELETE_HORIZON_MS_MAX, bounds.nowMs + settings.deleteRetentionMs),
+      deleteHorizonMs: Math.min(DELETE_HORIZON_MS_MAX, (bounds.latestMs ?? bounds.nowMs) + settings.deleteRetentionMs),
       compression: tools.compression,
       throttle,
     };

@@ -11,7 +11,9 @@ const throttle = integer(0, Number.MAX_SAFE_INTEGER).optional();
 export const clusterStatusRequest = z.object({});
 export const clusterStatusReply = z.lazy(() =>
   z.object({
-    nodes: z.array(z.object({ id: nodeId, downMs: z.int().nullable(), isLeaving: z.boolean() })),
+    nodes: z.array(
+      z.object({ id: nodeId, downMs: z.int().nullable(), isLeaving: z.boolean(), clockSkewMs: z.number().optional() }),
+    ),
     viewAgeMs: z.int(),
     moves: z.array(z.object({ ...move(), remainingOffsets: z.int().nullable().default(null) })),
     throttle: z.int().nullable().default(null),
