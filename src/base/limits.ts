@@ -652,6 +652,10 @@ export const LIMITS = {
   unauthenticatedPeersMax: 100,
   /** A peer connection is pinged after this much inactivity. */
   peerPingMs: 1_000,
+  /** Time between scans for announced leaders of unknown topics. Far longer than a node lags behind the metadata. */
+  viewCleanupMsMin: 600_000,
+  /** Quarantined copies of one replica that rebuilds keep. A failing disk would otherwise fill up with them. */
+  quarantinedCopiesMax: 3,
   /** How often nodes exchange their wall clocks, and so how quickly a corrected clock takes effect. */
   clockSyncIntervalMs: 10_000,
   /** A wall clock further than this from the cluster median is considered wrong. Far above any network delay. */

@@ -148,7 +148,7 @@ export class BrokerNode {
     this.idempotency = new IdempotencyCoordinator({ ...coordinators, produceService, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, quotas: security });
-    this.keyIndexes = new KeyIndexes(platform, { topics, lsm: lsmStore, partitioner, counters, onError });
+    this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
       lsm: lsmStore,

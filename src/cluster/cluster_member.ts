@@ -126,6 +126,8 @@ export class ClusterMember {
     this.view.setOthers(others);
     this.throttle.setOthers(others.map(({ id }) => id));
     this.isrView.setOthers(others.map(({ id }) => id));
+    this.view.forgetNodes(removed);
+    this.#driver.forgetNodes(removed);
     this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, removed);
   }

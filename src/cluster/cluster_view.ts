@@ -62,6 +62,8 @@ export class ClusterView {
   readonly #relays = new Map<NodeId, NodeId>();
   /** The partitions that this node leads, keyed by `<topic id>-<partition>`. */
   readonly #led = new Map<string, Leadership>();
+  /** The keys of `#leaders` that the last `forgetUnknown` did not recognize. */
+  #unknown = new Set<string>();
   #unannounced: Leadership[] = [];
 
   constructor(node: NodeId, others: readonly PeerAddress[], peers: Pick<Peers, "send" | "isUp">, rack?: string) {
@@ -178,6 +180,30 @@ export class ClusterView {
     if (lead?.[2] !== epoch) return;
     this.#recordResignations([lead]);
     for (const other of this.#others) this.#send(other, [], [lead]);
+  }
+
+  /** Removes the entries of nodes that have left the cluster. */
+  forgetNodes(nodes: readonly NodeId[]): void {
+    for (const node of nodes) {
+      if (node === this.#node || this.#others.includes(node)) continue;
+      for (const entries of [this.#nodes, this.#racks, this.#stopping, this.#stalled, this.#relays]) {
+        entries.delete(node);
+      }
+    }
+  }
+
+  /**
+   * Removes the leaders of topics that were unknown at this call and the previous one. An announcement can arrive after
+   * its topic was deleted, but also shortly before this node learns of the topic.
+   */
+  forgetUnknown(isKnown: (topicId: string) => boolean): void {
+    const unknown = new Set<string>();
+    for (const name of this.#leaders.keys()) {
+      if (isKnown(name.slice(0, name.lastIndexOf("-")))) continue;
+      if (this.#unknown.has(name)) this.#leaders.delete(name);
+      else unknown.add(name);
+    }
+    this.#unknown = unknown;
   }
 
   /** Removes the entries of a deleted topic. */

@@ -237,6 +237,7 @@ export class PartitionStore {
         throw thrown;
       });
     }
+    await this.#limitQuarantinedCopies(key);
     await this.create(key);
     await this.syncEntries(key.engine);
     await state.put(group, { ...state.get(group)!, integrity: "suspect" });
@@ -461,6 +462,24 @@ export class PartitionStore {
       throw new SentinelError("invalid_topic", detail);
     }
     await this.#quarantine(directory);
+  }
+
+  /**
+   * Makes room for another quarantined copy of a replica by deleting the most recent one. That one was itself rebuilt from
+   * a leader, whereas the first copies may hold records that no other replica had.
+   */
+  async #limitQuarantinedCopies(key: PartitionKey): Promise<void> {
+    const { disk } = this.#options;
+    const { directory } = this.#locate(key);
+    // A retry of the rebuild may have quarantined the directory already.
+    if (await disk.status(directory) === null || await isNewLog(disk, directory)) return;
+    const copies: string[] = [];
+    for (let attempt = 0;; attempt += 1) {
+      const name = `${directory}.${attempt}${STRAY_SUFFIX}`;
+      if (await disk.status(name) === null) break;
+      if (await loadPartitionMetadata(disk, name) === key.topicId) copies.push(name);
+    }
+    if (copies.length >= LIMITS.quarantinedCopiesMax) await removeRecursively(disk, copies.at(-1)!);
   }
 
   /** Renames a directory to `*-stray`. A log that never had a record is deleted instead, and the result is false. */

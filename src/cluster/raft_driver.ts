@@ -99,6 +99,10 @@ export class RaftDriver {
     if (nowMs - this.#commitsStoredMs >= LIMITS.raftCommitStoreMs) {
       this.#commitsStoredMs = nowMs;
       for (const member of this.#members.values()) member.storeCommittedOffset();
+      for (const [group, { untilMs }] of this.#corrupt) {
+        // The replica was removed from this node before it was rebuilt.
+        if (nowMs >= untilMs && this.#options.votes.get(group) === null) this.#corrupt.delete(group);
+      }
     }
     if (this.#members.size > 0) this.#timer = this.#options.clock.after(LIMITS.raftTickMs, () => this.#tick());
   }
@@ -127,6 +131,14 @@ export class RaftDriver {
       onLeader: () => onRebuild?.(group),
     });
     this.#corrupt.set(group, { replica, untilMs: electionDeadlineMs(clock) });
+  }
+
+  /** Frees the buffers of nodes that have left the cluster. */
+  forgetNodes(nodes: readonly NodeId[]): void {
+    for (const node of nodes) {
+      this.#options.catchUpReads.delete(node);
+      this.#options.outbox.forget(node);
+    }
   }
 
   /** The node's process has exited: its connections have closed, and new ones are refused. */
@@ -928,6 +940,11 @@ export class RaftOutbox {
     if (batches.length > 0) return this.#flush(to, frame, release);
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);
+  }
+
+  forget(node: NodeId): void {
+    this.#waiting.delete(node);
+    this.#frames.delete(node);
   }
 
   #flushAll(): void {

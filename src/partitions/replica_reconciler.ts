@@ -69,6 +69,7 @@ export class ReplicaReconciler {
   #cleanedUp: Promise<void> = Promise.resolve();
   #isOpen = false;
   #nextSalvageMs = -Infinity;
+  #nextViewCleanupMs = -Infinity;
 
   constructor(options: ReplicaReconcilerOptions) {
     this.#options = options;
@@ -259,18 +260,28 @@ export class ReplicaReconciler {
 
   /** Closes the logs of a deleted topic and removes its files. */
   #removeTopic({ entry, replicas }: Topic): void {
-    const { name, topicId, partitions } = entry;
+    const { name, topicId } = entry;
     this.#topics.delete(name);
     this.#partitionsAddedMs.delete(name);
     this.#topicLocks.enqueue(name, async () => {
       const removed = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
       await Promise.all(replicas.map((replica) => tryStorageWork(() => replica.close(removed))));
-      this.#options.member?.view.forget(topicId, partitions);
+      this.#forget(entry);
       await this.#cleanedUp;
       await this.#files.remove(entry);
       this.#heldIds.delete(topicId);
     });
     this.#notify(name);
+  }
+
+  /** Drops the in-memory state of a deleted topic, and what earlier deletions have left in the cluster view. */
+  #forget({ topicId, partitions }: TopicEntry): void {
+    const { member, table, clock } = this.#options;
+    for (const group of this.#pendingRebuilds) if (group.startsWith(topicId)) this.#pendingRebuilds.delete(group);
+    member?.view.forget(topicId, partitions);
+    if (clock.monotonicMs() < this.#nextViewCleanupMs) return;
+    this.#nextViewCleanupMs = clock.monotonicMs() + LIMITS.viewCleanupMsMin;
+    member?.view.forgetUnknown((id) => table.nameOf(id) !== undefined);
   }
 
   /** Partitions without a local replica are represented by a `NonLocalReplica`. */

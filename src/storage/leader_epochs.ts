@@ -124,12 +124,11 @@ export class LeaderEpochs {
   }
 
   epochAt(offset: Offset): Epoch {
-    let found = -1;
-    for (const start of this.#starts) {
-      if (start.startOffset > offset) break;
-      found = start.epoch;
+    // Searches backward: an old log has many epochs, and Raft asks for the latest one with every message.
+    for (let at = this.#starts.length - 1; at >= 0; at -= 1) {
+      if (this.#starts[at]!.startOffset <= offset) return this.#starts[at]!.epoch;
     }
-    return found;
+    return -1;
   }
 
   /**

@@ -44,7 +44,6 @@ export const TOPIC_OPERATIONS = {
       node.assertRunning();
       assertNotInternal(name);
       await node.countErrors(node.router.run(TOPIC_RPCS.deleteTopic, [name, topicId]));
-      node.keyIndexes.removeObsolete();
     },
     acl: onTopic("delete"),
     route: "local",
@@ -256,7 +255,6 @@ async function alterTopic(node: BrokerNode, name: string, change: TopicChange): 
   if (change.partitions !== undefined) assertNotInternal(name);
   if (exceedsOldLimit(change.config)) await node.requireFeature("largeMessageLimit", RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.alterTopic, [name, change]));
-  node.keyIndexes.removeObsolete();
   return await changedTopic(node, name, change.partitions !== undefined);
 }
 

@@ -22,10 +22,10 @@
  */
 import { unreachable } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import { parseUuid, type PartitionId, partitionName } from "../../base/ids.ts";
+import { type NodeId, parseUuid, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
-import { assertLeads, OfflineReplica } from "../../cluster/offline_replica.ts";
+import { assertLeads, NonLocalReplica, OfflineReplica } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { PartitionKeys } from "../../storage/lsm_log/partition_keys.ts";
@@ -40,6 +40,7 @@ import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "./t
 import { PartitionIndex } from "./partition_index.ts";
 
 export interface KeyIndexesOptions {
+  readonly node: NodeId;
   readonly topics: TopicRegistry;
   /** The LSM store that holds the indexes. */
   readonly lsm: Pick<SharedLsmStore, "existing" | "store" | "generation">;
@@ -82,6 +83,7 @@ export class KeyIndexes implements KeysApi {
    * before any append. If an index fails to open, the next lookup reports the error.
    */
   async resume(): Promise<void> {
+    this.#options.topics.onChange.add((name) => this.#removeObsolete(name));
     if (this.#options.lsm.existing === null) return;
     for (const topic of [...this.#options.topics.values()]) {
       if (isInternalTopic(topic.entry.name)) continue;
@@ -103,12 +105,16 @@ export class KeyIndexes implements KeysApi {
     }
   }
 
-  /** Removes the indexes of topics that were deleted or are no longer compacted, in the background. */
-  removeObsolete(): void {
-    const { topics } = this.#options;
-    for (const [id, indexEntry] of [...this.#entries]) {
-      const topic = topics.get(indexEntry.topic);
-      if (topic?.entry.topicId === indexEntry.topicId && topic.settings.isCompacted) continue;
+  /** Removes a topic's indexes in the background if it was deleted, is no longer compacted, or has left this node. */
+  #removeObsolete(name: string): void {
+    if (this.#stopped !== null) return;
+    const topic = this.#options.topics.get(name);
+    for (const [id, indexEntry] of this.#entries) {
+      if (indexEntry.topic !== name) continue;
+      const { topicId, partition } = indexEntry;
+      const hasMoved = topic?.replicas[partition] instanceof NonLocalReplica &&
+        topic.entry.assignment?.[partition]?.includes(this.#options.node) === false;
+      if (topic?.entry.topicId === topicId && topic.settings.isCompacted && !hasMoved) continue;
       this.#entries.delete(id);
       this.#remove(id, indexEntry);
     }
