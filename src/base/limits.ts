@@ -617,6 +617,8 @@ export const LIMITS = {
   recoveryEpochs: 1_000,
   /** Recovery from quorum loss fails if its disk writes do not succeed within this time. */
   recoveryMsMax: 120_000,
+  /** The reports of all survivors of a quorum loss, which take about 100 bytes per replica. */
+  recoveryReportsBytesMax: 256 * MIB,
   /** How long a cluster status request waits for each node to report its replicas. */
   statusRequestMsMax: 2_000,
   /** A follower that needs longer to store what was committed before a status request does not count as healthy. */

@@ -2,13 +2,8 @@ import { z } from "zod";
 import { formatAddress } from "../base/address.ts";
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
-import { settingsWith } from "../base/settings.ts";
-import { recoverUnsafely, type RecoveryPlan } from "../broker/unsafe_recovery.ts";
-import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { INTERNAL_TOPICS } from "../metadata/internal_topics.ts";
-import type { Cancel } from "../platform/clock.ts";
-import type { Terminal } from "../platform/terminal.ts";
 import type { BalanceReply, ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
 import { clientFlags, CONNECTION, withBroker } from "./client_flags.ts";
@@ -24,8 +19,8 @@ import {
   type Subcommands,
   usageError,
 } from "./command.ts";
+import { recoverCluster } from "./cluster_recover.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
-import { LineSplitter } from "./input.ts";
 import { type Output, writeTable } from "./output.ts";
 
 const clusterFlags = () =>
@@ -49,6 +44,13 @@ const clusterFlags = () =>
       valueName: "DIR",
       help: "(recover) Data directory of the stopped node",
     }),
+    prepare: flag(trueOrFalse().default(false), {
+      help: "(recover) Print this node's report for --survivors, and keep it from starting until it is recovered",
+    }),
+    survivors: flag(text().min(1).optional(), {
+      valueName: "FILE",
+      help: "(recover) File with the --prepare output of all surviving nodes",
+    }),
     unsafe: flag(trueOrFalse().default(false), {
       help: "(recover) Perform the recovery even though acknowledged records may be lost",
     }),
@@ -64,7 +66,7 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
     status: STATUS_FLAGS,
     remove: [...CONNECTION, "throttle"],
     balance: [...CONNECTION, "dryRun", "throttle"],
-    recover: ["data", "unsafe"],
+    recover: ["data", "prepare", "survivors", "unsafe"],
   },
 };
 
@@ -78,8 +80,9 @@ be removed while it is down. If several nodes are permanently lost, remove them 
 otherwise the reassignments wait for the remaining ones.
 
 "recover" runs on a stopped node after a permanent loss of quorum. It only reports what could be
-lost unless you add --unsafe. With node IDs, it recovers only the partitions whose other replicas
-were on those nodes.
+lost unless you add --unsafe. If several nodes survive, run it with --prepare on each, collect the
+output in one file, and run it with --survivors on each. With node IDs, it recovers only the
+partitions whose other replicas were all on those nodes.
 
 Usage:
   sentinel cluster [command] [flags]
@@ -94,7 +97,8 @@ Examples:
   sentinel cluster status --wait
   sentinel cluster remove 4 5
   sentinel cluster balance --dry-run
-  sentinel cluster recover --data ./data --unsafe`;
+  sentinel cluster recover --data ./data --prepare >> survivors.json
+  sentinel cluster recover --data ./data --survivors survivors.json --unsafe`;
 
 const POLL_INTERVAL_MS = 250;
 /** How often `remove` and `balance` print the remaining offsets. */
@@ -104,11 +108,6 @@ const STATUS_INTERVAL_MS = 1_000;
 
 /** Maximum rows per table in `cluster status`. Further rows are only counted. */
 const ROWS_MAX = 20;
-
-const NOTHING_KEPT = {
-  no_replica: "all: this node has no replica, so the partition starts empty",
-  corrupt: "all: the local replica is corrupt and stays offline",
-} as const;
 
 interface Action {
   readonly takesNodes: boolean;
@@ -388,60 +387,4 @@ function showList(
 function formatAge(ageMs: number): string {
   const [seconds, minutes] = [Math.floor(ageMs / 1_000), Math.floor(ageMs / 60_000)];
   return seconds < 120 ? `${seconds} s` : minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
-}
-
-/** Runs the interactive `cluster recover` and returns the exit code. Throws the errors of `recoverUnsafely`. */
-async function recoverCluster(
-  { platform, terminal, output }: CommandContext,
-  { data, unsafe }: { readonly data: string; readonly unsafe: boolean },
-  lost: readonly NodeId[],
-): Promise<number> {
-  let cancelKeepAlive: Cancel = () => {};
-  // No socket is open here, and pending timers do not keep the process alive, so keep the event loop busy.
-  const keepAlive = (): void => void (cancelKeepAlive = platform.clock.after(0, keepAlive));
-  const confirm = async (plan: RecoveryPlan): Promise<boolean> => {
-    showPlan(output, plan);
-    if (!unsafe) return false;
-    await output.lineNow(`To continue, type the cluster ID (${plan.clusterId}):`);
-    if (await readLine(terminal) !== plan.clusterId) return false;
-    keepAlive();
-    return true;
-  };
-  let done: RecoveryPlan | null;
-  try {
-    done = await recoverUnsafely(platform, settingsWith({ data }), { lost, confirm });
-  } finally {
-    cancelKeepAlive();
-  }
-  await output.flush();
-  if (done === null) {
-    const reason = unsafe ? "the cluster ID does not match" : "add --unsafe to perform the recovery";
-    await output.error(`Nothing was changed: ${reason}`);
-    return EXIT_FAILED;
-  }
-  const next = done.isLast
-    ? "Then start empty nodes to restore the replication factor of the topics"
-    : `Repeat this on the other surviving nodes, then run: sentinel cluster remove ${done.lost.join(" ")}`;
-  await output.lineNow(`Recovery complete. Start node ${done.node} as before. ${next}`);
-  return EXIT_DONE;
-}
-
-function showPlan(output: Output, { clusterId, node, lost, isListComplete, partitions }: RecoveryPlan): void {
-  output.line(`Node ${node} of cluster ${clusterId} would continue without these nodes: ${lost.join(", ") || "none"}`);
-  output.line("Records that only those nodes stored are lost. Never start a node from their data directories again.");
-  const rows = partitions.toSorted((left, right) => Number(left.topic > right.topic) - Number(left.topic < right.topic))
-    .map((
-      { topic, partition, kept },
-    ) => [topic, String(partition), typeof kept === "number" ? `from offset ${kept}` : NOTHING_KEPT[kept]]);
-  writeTable(output, [["TOPIC", "PARTITION", "MAY BE LOST"], ...rows]);
-  if (!isListComplete) output.line("Recently created topics may be missing: this node's metadata may be stale.");
-}
-
-async function readLine(terminal: Terminal): Promise<string | undefined> {
-  const lines = new LineSplitter();
-  for await (const chunk of terminal.stdin()) {
-    const [line] = lines.push(chunk);
-    if (line !== undefined) return decodeUtf8(line)?.trim();
-  }
-  return decodeUtf8(lines.end() ?? new Uint8Array())?.trim();
 }

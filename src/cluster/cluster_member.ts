@@ -210,6 +210,7 @@ export class ClusterMember {
     initialNodes: readonly NodeId[] = nodes,
   ): CommitPolicy | null {
     const group = { id: partitionName(topicId, partition), name: partitionName(topic, partition) };
+    this.#cluster.onLogOpened?.(group.id, log);
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
     const isSoleReplica = nodes.length === 1 && nodes[0] === this.node && (voters ?? initialNodes).length === 1;
     if (isSoleReplica && epoch === 0 && log.epochs.latest <= 0) return null;
@@ -224,7 +225,7 @@ export class ClusterMember {
   #recover(group: string, log: PartitionLog, isMetadata: boolean): void {
     const { epoch, votedFor, incarnation, voters, minEndOffset = 0 } = this.#votes.get(group)!;
     const raftLog = new ReplicatedLog(log, voters, this.#clock);
-    const isSoleReplica = this.#cluster.becomesSoleVoter!(raftLog.voters.map(({ node }) => node));
+    const isSoleReplica = this.#cluster.becomesSoleVoter!(group);
     // Other partitions stop waiting for a node when it is removed, but removing it needs a controller.
     if (isSoleReplica || isMetadata) {
       // The operator has accepted this log as it is. If the write fails, the recovery can be repeated.

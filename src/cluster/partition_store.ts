@@ -432,6 +432,9 @@ export class PartitionStore {
       await this.#markCorrupt(key);
       return new OfflineReplica(METADATA_TOPIC, 0, asSentinelError(thrown));
     }
+    // After a crash the commit offset is stale. Recovery must see every topic for which this node has created replicas.
+    const committed = Math.min(state.metadataOffset, log.endOffset);
+    if (member?.isRecovering === true && committed > log.committedOffset) log.commitTo(committed);
     if (state.get(METADATA_GROUP) === null) {
       state.adopt({ ...row, ...this.#onlyVoterIn(log, initialVoters) ?? newReplica(random) });
     }

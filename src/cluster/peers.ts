@@ -3,6 +3,7 @@ import type { Address } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { RefCount } from "../bytes/ref_count.ts";
 import type { DataDirectory, InitialVoter } from "../storage/data_directory.ts";
+import type { PartitionLog } from "../storage/partition_log.ts";
 
 /** An in-flight RPC. */
 export interface PendingCall {
@@ -87,11 +88,10 @@ export interface ClusterNode {
   readonly peers: Peers;
   /** Set by `sentinel cluster recover`, which opens the directory without peers. */
   readonly isRecovering?: boolean;
-  /**
-   * Set only during unsafe recovery. Returns whether this node's replica becomes the sole voter of a group with these
-   * voters.
-   */
-  readonly becomesSoleVoter?: (voters: readonly NodeId[]) => boolean;
+  /** Set only during unsafe recovery. Returns whether this node's replica becomes the sole voter of the group. */
+  readonly becomesSoleVoter?: (group: string) => boolean;
+  /** Set only during unsafe recovery. Called with each log before Raft can append to it. */
+  readonly onLogOpened?: (group: string, log: PartitionLog) => void;
   /** Starts delivering to `events`. Frames received earlier were dropped; earlier RPC requests were queued. */
   begin(events: PeerEvents): void;
   /** Updates the peer addresses and removed nodes from the metadata. The initial voters are known without this call. */

@@ -59,6 +59,10 @@ export class NodeRegistry {
     return [...this.#nodes.keys()];
   }
 
+  find(id: NodeId): InitialVoter | undefined {
+    return this.#nodes.get(id);
+  }
+
   get leaving(): NodeId[] {
     return [...this.#leaving];
   }
@@ -117,6 +121,7 @@ export class NodeRegistry {
       this.#removed.add(id);
     } else {
       this.#leaving.delete(id);
+      this.#removed.delete(id);
       this.#nodes.set(id, nodeOf(record));
     }
     return true;
@@ -177,11 +182,10 @@ export class NodeRegistry {
     if (ids.length > 0) await this.#options.metadata.append(ids.map((id) => ({ type: "node_gone", id })));
   }
 
-  /** Removes all other nodes after they were lost. Node `id` remains, even if it was leaving. */
-  async keepOnly(id: NodeId): Promise<void> {
-    const { metadata, member } = this.#options;
-    await metadata.append([nodeRecord(member.initialVoters.find((node) => node.id === id)!)]);
-    await this.forget(this.ids.filter((other) => other !== id));
+  /** Removes all other nodes after they were lost. The survivors remain, even if they were leaving or removed. */
+  async keepOnly(survivors: readonly InitialVoter[]): Promise<void> {
+    await this.#options.metadata.append(survivors.map(nodeRecord));
+    await this.forget(this.ids.filter((id) => survivors.every((survivor) => survivor.id !== id)));
   }
 
   /** Assigns an id to a joining node. Idempotent: a node that retries after a lost response receives the same id. */

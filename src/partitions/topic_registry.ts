@@ -56,7 +56,7 @@ export class TopicRegistry {
   readonly onChange: Set<(name: string) => void>;
   readonly changes: TopicChangeValidator;
   readonly controller: TopicController;
-  readonly local: Pick<ReplicaReconciler, "checkReleased">;
+  readonly local: Pick<ReplicaReconciler, "checkReleased" | "whenSettled">;
   /** Null on a standalone broker. */
   calls: ControllerCalls | null = null;
   readonly #options: TopicRegistryOptions;

@@ -25,6 +25,8 @@ const LOCK_FILE = ".lock";
  * shutdown markers.
  */
 const FORMAT_VERSION = 2;
+/** Exists while the node takes part in a recovery from quorum loss; see `broker/unsafe_recovery.ts`. */
+export const RECOVERY_REPORT_FILE = "recovery-report.json";
 const EMPTY_LINE = "sentinel.empty=true";
 
 /** One of the nodes that bootstrapped a cluster. */

@@ -339,9 +339,9 @@ deepTest("unsafe recovery after losing two of five nodes affects only the partit
   assert.equal(nodes[1].broker.describeTopic("orders")!.partitions[0]!.leader, null);
   await assert.rejects(world.remove(nodes[1], 4), /orders-0 has no quorum without nodes 4, 5/);
   const process = world.process("n3", await world.stop(nodes[3]));
-  await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /must be recovered from a single node/);
+  await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /the metadata log has no quorum/);
   const plan = await world.done(world.recover(process, [4, 5]));
-  assert.deepEqual(plan!.partitions, [{ topic: "orders", partition: 0, kept: 1 }]);
+  assert.deepEqual(plan!.partitions, [{ topic: "orders", partition: 0, kept: 1, node: 3 }]);
   await world.serve("n3", FIVE, world.crash(process));
   await world.pass(SETTLE_MS);
   for (const id of [4, 5]) await world.done(nodes[1].broker.placement.removeNode(id));

@@ -1,7 +1,7 @@
 /** Complete brokers that a test starts, stops and replaces as an operator would. Runs in virtual time. */
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
-import { recoverUnsafely, type RecoveryPlan } from "../../src/broker/unsafe_recovery.ts";
+import { prepareRecovery, recoverUnsafely, type RecoveryPlan } from "../../src/broker/unsafe_recovery.ts";
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { produce, values } from "../broker/broker_fixture.ts";
 import { addressesOf, PeerWorld, type TestProcess } from "../server/peers/peer_world.ts";
@@ -96,6 +96,14 @@ export class OperatorFixture extends PeerWorld {
 
   recover({ platform }: TestProcess, lost: readonly number[] = [], isConfirmed = true): Promise<RecoveryPlan | null> {
     return recoverUnsafely(platform, SETTINGS, { lost, confirm: async () => isConfirmed });
+  }
+
+  prepare({ platform }: TestProcess): Promise<string> {
+    return this.done(prepareRecovery(platform, SETTINGS));
+  }
+
+  recoverWith({ platform }: TestProcess, reports: string): Promise<RecoveryPlan | null> {
+    return this.done(recoverUnsafely(platform, SETTINGS, { lost: [], reports, confirm: async () => true }));
   }
 }
 

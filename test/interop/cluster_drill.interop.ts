@@ -14,7 +14,7 @@ import { install } from "./suite.mjs";
 async function drill(kind: ProgramKind): Promise<void> {
   await using directory = await createTemporaryDirectory();
   const { path } = directory;
-  const ports = await freeClusterPorts(currentPlatform().network, 3);
+  const ports = await freeClusterPorts(currentPlatform().network, 4);
   const [lines] = /^nodes=[^`]+/m.exec(await readFile(join(ROOT, "docs/cluster.md"), "utf8"))!;
   await writeFile(join(path, "drill"), lines.replace(/8\d80/g, "0").replace(/9(\d)92/g, (_, at) => String(ports[at])));
   await writeFile(join(path, "sentinel"), `#!/bin/sh\nexec ${shellWord(kind)} "$@"\n`, { mode: 0o755 });
@@ -24,16 +24,16 @@ async function drill(kind: ProgramKind): Promise<void> {
     `cd '${path}' && ${variables} timeout -s KILL ${HANG_MS_MAX / 1_000 - 1} sh drill`,
   );
   assert.equal(code, 0, out + errors);
-  assert.match(out, /without these nodes: 2, 3\n[^]*^Recovery complete\. Start node 1/m);
+  assert.match(out, /without these nodes: 3, 4\n[^]*^Recovery complete\. When nodes (1, 2|2, 1) /m);
   // The record may have been stored only on the two lost disks, in which case it is not guaranteed to survive.
-  assert.match(out, /^drill +0 +from offset [1-9]/m.test(out) ? /^before\nafter$/m : /^after$/m);
+  assert.match(out, /^drill +0 +[12] +from offset [1-9]/m.test(out) ? /^before\nafter$/m : /^after$/m);
 }
 
 await runChecks(async () => {
   install("timeout", ["--version"]);
   for (const kind of IS_NAMED ? ["bun", "deno"] as const : ["bun"] as const) {
     await check(
-      `the cluster recovers from one disk after losing the other two, on ${kind}`,
+      `the cluster recovers from two disks after losing the other two, on ${kind}`,
       () => drill(kind),
     );
   }

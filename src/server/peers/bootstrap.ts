@@ -16,6 +16,7 @@ import {
   type DirectoryIdentity,
   type NodeDirectory,
   openNodeDirectory,
+  RECOVERY_REPORT_FILE,
   storeMembership,
 } from "../../storage/data_directory.ts";
 import { hasRemoteNodes, isLoopbackHost } from "../listener_validation.ts";
@@ -69,6 +70,12 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
   const buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
   const dialing = { network, clock, time: new PauseAwareClock(clock), buffers };
   try {
+    const report = `${directory.path}/${RECOVERY_REPORT_FILE}`;
+    if (await disk.status(report) !== null) {
+      const detail = "This node was prepared for a recovery. Finish it with sentinel cluster recover --survivors. To " +
+        `cancel it before any node has been recovered, delete ${report}`;
+      throw new SentinelError("storage_error", detail);
+    }
     return await new Bootstrap(platform, dialing, directory, settings, hooks).run(peerListener(settings));
   } catch (thrown) {
     await directory.lock.release();
