@@ -15,6 +15,7 @@ tests:
             exp_annotations:
               summary: a is unreachable
               description: Check the broker's log. Crash recovery can take minutes on a broker with a lot of data.
+              runbook_url: "docs/runbook.md#sentineldown"
       - eval_time: 10m
         alertname: SentinelDiskFull
         exp_alerts:
@@ -22,6 +23,7 @@ tests:
             exp_annotations:
               summary: The disk of a has 5% free
               description: A full disk rejects produce requests. Lower retention.bytes or retention.ms of large topics.
+              runbook_url: "docs/runbook.md#sentineldiskfull"
       - { eval_time: 10m, alertname: SentinelPartitionOffline, exp_alerts: [] }
   - interval: 1m
     input_series:
@@ -46,6 +48,7 @@ tests:
             exp_annotations:
               summary: Group stalled has made no progress on t for 10 minutes and has lag
               description: sentinel groups describe stalled shows the members and their last progress.
+              runbook_url: "docs/runbook.md#sentinelgroupstuck"
   - interval: 1m
     input_series:
       # Node c is partitioned from the majority. Ten minutes later the other nodes lose quorum too.
@@ -63,6 +66,7 @@ tests:
             exp_annotations:
               summary: 9 partitions are under-replicated
               description: Do not stop another node. sentinel_raft_follower_lag shows which node is lagging.
+              runbook_url: "docs/runbook.md#sentinelunderreplicated"
       - eval_time: 15m
         alertname: SentinelNoLeader
         exp_alerts:
@@ -70,6 +74,7 @@ tests:
             exp_annotations:
               summary: 9 partitions have no leader
               description: They are unavailable until a majority of replicas is back. See sentinel cluster status.
+              runbook_url: "docs/runbook.md#sentinelnoleader"
   - interval: 1m
     input_series:
       # Two nodes report that node 3 is behind. Node 2 is within the limit, except briefly.
@@ -85,6 +90,7 @@ tests:
             exp_annotations:
               summary: The clock of node 3 is wrong by 2m 0s
               description: The cluster ignores it while a majority of the clocks is correct. Synchronize it with NTP.
+              runbook_url: "docs/runbook.md#sentinelclockskew"
   - interval: 1m
     input_series:
       - { series: 'sentinel_bucket_failures_total{instance="always"}', values: "0+1x20" }
@@ -97,3 +103,4 @@ tests:
             exp_annotations:
               summary: always cannot access the object store
               description: The backup is falling behind and local disk usage is growing. Check the broker's log.
+              runbook_url: "docs/runbook.md#sentinelbucketfails"

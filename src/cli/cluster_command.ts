@@ -205,7 +205,7 @@ function statusDocument({ status, metadata, topics }: StatusReport): object {
   const underReplicated = topics.flatMap(({ name: topic, partitions }) =>
     partitions.filter(({ replicas, isr }) => isr.length < replicas.length).map((partition) => ({ topic, ...partition }))
   );
-  return { clusterId, controller, ...status, nodes, underReplicated, rackRisks: rackRisks(metadata, topics) };
+  return { clusterId, controller, ...status, nodes, underReplicated, rackRisks: rackRisks(metadata, topics, status) };
 }
 
 async function remove(context: CommandContext, flags: ClusterFlags, leaving: readonly NodeId[]): Promise<number> {
@@ -291,7 +291,7 @@ function showStatus(output: Output, { status, metadata, topics }: StatusReport, 
     output,
     "Partitions that lose their quorum if one rack fails",
     ["TOPIC", "PARTITION", "REPLICAS", "RACK"],
-    rackRisks(metadata, topics).map((
+    rackRisks(metadata, topics, status).map((
       { topic, partition, replicas, rack },
     ) => [topic, partition, replicas.join(), rack]),
   );
@@ -313,10 +313,15 @@ function describeProgress({ moves, throttle }: ClusterStatusReply): string {
 }
 
 /** The partitions that tolerate the loss of a node, but not of a rack. */
-function rackRisks({ brokers, down }: MetadataReply, topics: readonly TopicMetadata[]) {
+function rackRisks({ brokers, down }: MetadataReply, topics: readonly TopicMetadata[], { moves }: ClusterStatusReply) {
+  // The replicas of a partition that is being reassigned include those that do not vote yet.
+  const before = new Map(moves.map(({ topic, partition, before }) => [`${topic} ${partition}`, before]));
   const racks = new Map([...brokers, ...down].map(({ id, rack }) => [id, rack]));
   return topics.flatMap(({ name: topic, partitions }) =>
-    partitions.filter(({ replicas }) => replicas.length >= 3).flatMap(({ partition, replicas }) =>
+    partitions.map(({ partition, replicas }) => ({
+      partition,
+      replicas: before.get(`${topic} ${partition}`) ?? replicas,
+    })).filter(({ replicas }) => replicas.length >= 3).flatMap(({ partition, replicas }) =>
       [...Map.groupBy(replicas, (id) => racks.get(id))].flatMap(([rack, { length }]) =>
         rack !== undefined && 2 * length >= replicas.length ? [{ topic, partition, replicas, rack }] : []
       )

@@ -1,11 +1,15 @@
 /** Verifies that replicas are spread over racks, and that racks are known to every node and reported to clients. */
-import { deepEqual, equal } from "node:assert/strict";
+import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
+import type { Broker } from "../../src/broker/broker.ts";
 import { INTERNAL_TOPICS } from "../../src/metadata/internal_topics.ts";
+import { produce, values } from "../broker/broker_fixture.ts";
 import { deepTest } from "../test_size.ts";
 import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
 
 const LIST = "n1,n2,n3";
+const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
+const POSITION = { topic: "orders", partition: 0, leaderEpoch: -1, metadata: "" };
 
 /** Starts one node for each letter of `racks`. The first three bootstrap the cluster, and the others join it. */
 async function start(world: OperatorFixture, racks: string): Promise<OperatedNode[]> {
@@ -63,5 +67,42 @@ deepTest(
     await world.until(() => toleratesRackLoss(node, ["manual", "placed"]), "the balance");
     await world.remove(node, 6);
     equal(toleratesRackLoss(node, ["manual", "placed", ...INTERNAL_TOPICS]), true);
+  },
+);
+
+deepTest(
+  "twelve nodes in three racks lose one rack and keep serving partitions, groups and metadata changes",
+  async () => {
+    const world = new OperatorFixture();
+    // The cluster starts in one rack, so its voters and internal topics have to move.
+    const nodes = await start(world, "aaaabbbbcccc");
+    const survivor = nodes[11]!;
+    const broker = survivor.broker.routed;
+    await world.done(broker.createTopic("orders", { partitions: 12 }));
+    const partitions = Array.from({ length: 12 }, (_, partition) => partition);
+    const produceToAll = (topic: string, value: string) =>
+      world.done(Promise.all(partitions.map((partition) => produce(broker as Broker, topic, value, partition))));
+    const commit = (offset: number) =>
+      world.done(broker.groups.commitOffsets("g", NO_MEMBER, [{ ...POSITION, offset }]));
+    await produceToAll("orders", "before");
+    await commit(1);
+    await world.until(() => toleratesRackLoss(survivor, ["orders", ...INTERNAL_TOPICS]), "the topics to be spread");
+    await world.pass(5_000);
+    const { voters } = await world.done(broker.placement.status());
+    ok(voters.filter((id) => id <= 4).length === 2 && voters.length === 5, `The voters are ${voters}`);
+
+    for (const node of nodes.slice(0, 4)) world.crash(node, "lost");
+    await world.pass(8_000);
+    await produceToAll("orders", "after");
+    for (const partition of partitions) {
+      deepEqual(await world.done(values(broker as Broker, "orders", partition)), ["before", "after"]);
+    }
+    const committed = async () => JSON.stringify(await world.done(broker.groups.fetchOffsets("g", null)));
+    match(await committed(), /"offset":1,/);
+    await commit(2);
+    match(await committed(), /"offset":2,/);
+    await world.done(broker.createTopic("later", { partitions: 12 }));
+    await produceToAll("later", "after");
+    equal(toleratesRackLoss(survivor, ["later"]), true);
   },
 );

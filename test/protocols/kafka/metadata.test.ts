@@ -160,3 +160,10 @@ test("DescribeTopicPartitions pages through all partitions with its cursor", asy
   const missing = await kafka.call(describeTopicPartitionsApi, 0, { topics: [{ name: "c" }, { name: "b" }] });
   deepEqual(missing.topics.map(({ name, errorCode }) => [name, errorCode]), [["b", 0], ["c", 3]]);
 });
+
+test("Metadata and DescribeCluster return the broker's rack", async () => {
+  await using kafka = await openKafka({ rack: "zone-a" });
+  equal((await kafka.call(metadataApi, 12, named())).brokers[0]!.rack, "zone-a");
+  const request = { includeClusterAuthorizedOperations: false };
+  equal((await kafka.call(describeClusterApi, 1, request)).brokers[0]!.rack, "zone-a");
+});
