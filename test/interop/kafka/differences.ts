@@ -137,6 +137,12 @@ const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),
   {
     step: /^describe the broker$/,
+    path: /\.Configs\[(?:leader|follower)\.replication\.throttled\.rate\]$/,
+    kafka: ABSENT,
+    reason: "Kafka lists the replication throttles only while they are set",
+  },
+  {
+    step: /^describe the broker$/,
     path: /^Results\[4\/1\]\.Configs\[[\w.]+\]\.ReadOnly$/,
     kafka: /^false$/,
     ours: /^true$/,
