@@ -164,6 +164,6 @@ test("DescribeTopicPartitions pages through all partitions with its cursor", asy
 test("Metadata and DescribeCluster return the broker's rack", async () => {
   await using kafka = await openKafka({ rack: "zone-a" });
   equal((await kafka.call(metadataApi, 12, named())).brokers[0]!.rack, "zone-a");
-  const request = { includeClusterAuthorizedOperations: false };
+  const request = { includeClusterAuthorizedOperations: false, includeFencedBrokers: false };
   equal((await kafka.call(describeClusterApi, 1, request)).brokers[0]!.rack, "zone-a");
 });
