@@ -104,7 +104,7 @@ export class BrokerNode {
   readonly #maintenance: Maintenance;
   readonly #relay: Relay | null;
   #monitor: ReplicationMonitor | null = null;
-  #isServing = false;
+  #phase: "starting" | "serving" | "stopping" = "starting";
   #hasCaughtUp = false;
   #closing: Promise<void> | null = null;
 
@@ -186,7 +186,7 @@ export class BrokerNode {
     await this.idempotency.open();
     await this.keyIndexes.resume();
     this.groups.open();
-    this.#isServing = true;
+    this.#phase = "serving";
     this.#maintenance.start();
     this.#warnOfLoweredMinIsr();
   }
@@ -214,8 +214,7 @@ export class BrokerNode {
    * colon of each sentence is public; see `publicSummaryOf`.
    */
   get notReadyReasons(): string[] {
-    // No request reaches a node before `start` has completed.
-    if (!this.#isServing) return [SHUTTING_DOWN];
+    if (this.#phase !== "serving") return [this.#phase === "starting" ? "The broker is starting" : SHUTTING_DOWN];
     const reasons = this.#hasCaughtUp ? [] : this.#catchUpReasons();
     this.#hasCaughtUp = reasons.length === 0;
     reasons.push(...this.member?.identityProblems ?? []);
@@ -249,7 +248,7 @@ export class BrokerNode {
     this.#monitor?.stop();
     this.reassignmentReconciler.stop();
     this.nodeController?.stop();
-    this.#isServing = false;
+    this.#phase = "stopping";
     this.fetchService.stop();
     this.groups.stop();
     this.keyIndexes.stop();

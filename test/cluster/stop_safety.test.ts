@@ -2,6 +2,7 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
+import { IdempotencyCoordinator } from "../../src/coordinator/idempotency/idempotency_coordinator.ts";
 import { assessStopSafety, type LeaderReport, type NodeReport } from "../../src/partitions/stop_safety.ts";
 import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
 
@@ -71,4 +72,15 @@ test("assessStopSafety counts only current voters that have reported, before and
   match(reasons([1, 2, 3], { voters: [1] }), /not voters yet/);
   equal(reasons([1, 2, 4], { voters: [1, 2, 3], caughtUp: [1, 2, 3] }), "");
   match(reasons([1, 2, 3], { voters: [1, 2, 3, 4, 5], caughtUp: [1, 2, 4, 5] }), /on node 3/);
+});
+
+test("a node that already serves its peers during startup does not report that it is shutting down", async (context) => {
+  const { open } = IdempotencyCoordinator.prototype;
+  const { world, nodes, status } = await threeNodes();
+  const disk = await world.stop(nodes[3]);
+  context.after(() => void (IdempotencyCoordinator.prototype.open = open));
+  IdempotencyCoordinator.prototype.open = () => new Promise(() => {});
+  world.launch("n3", LIST, disk);
+  await world.pass(3_000);
+  match((await status()).unsafeReasons.join("\n"), /Node 3 is not ready: The broker is starting/);
 });
