@@ -635,6 +635,15 @@ export const LIMITS = {
   votersMax: 9,
   /** Voters of the metadata log. Five tolerate two failures, and more would slow down every metadata change. */
   metadataVotersMax: 5,
+  /**
+   * A replacement is abandoned if the old node is back and its successor has been down for this long. It exceeds
+   * `peerUpMsMax`, for which a node that has just died still counts as up.
+   */
+  replacementAbandonMs: 10_000,
+  /** Partitions named in one reason for which a removal or replacement is waiting. The rest are only counted. */
+  removalPartitionsListedMax: 10,
+  /** The most recently removed node IDs that a probe response lists. Older ones are rejected in the handshake. */
+  removedNodesProbedMax: 1_000,
   /** Unsent bytes per peer connection. Above the limit, nothing more is read for that peer. One frame may exceed it. */
   peerUnsentBytesMax: 32 * MIB,
   /**

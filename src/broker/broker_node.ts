@@ -218,6 +218,7 @@ export class BrokerNode {
     const reasons = this.#hasCaughtUp ? [] : this.#catchUpReasons();
     this.#hasCaughtUp = reasons.length === 0;
     reasons.push(...this.member?.identityProblems ?? []);
+    reasons.push(...this.nodeController?.notReadyReasons ?? []);
     if (this.member !== null && this.metadata.failure !== null) {
       reasons.push(`The metadata log is offline: ${this.metadata.failure.message}`);
     }
@@ -355,9 +356,12 @@ export class BrokerNode {
       reassignments: this.nodeRegistry!.throttle,
     });
     member.throttle.ratesOf = (group, follower) => throttled.ratesOf(group, follower);
-    this.topics.local.checkReleased = (leader, topicId, partition) =>
-      this.router.call(leader, CLUSTER_RPCS.isReplicaRemoved, [topicId, partition, this.id], LIMITS.metadataLagMsMax)
-        .result;
+    this.topics.local.checkReleased = async (leader, topicId, partition) => {
+      // A node that is being replaced keeps its files, so that they remain usable for recovery.
+      if (this.nodeRegistry!.replacements.successorOf(this.id) !== null) return false;
+      const args: [string, PartitionId, NodeId] = [topicId, partition, this.id];
+      return await this.router.call(leader, CLUSTER_RPCS.isReplicaRemoved, args, LIMITS.metadataLagMsMax).result;
+    };
     member.begin({
       onCall: (_, request) => this.forwarder.handleRpc(request),
       onJoin: (joining) => this.controllerClient.registerNode(joining),

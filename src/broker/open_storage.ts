@@ -84,7 +84,7 @@ export async function openStorage(
     });
     const hasBucket = tier !== undefined;
     const configDefaults = { durability, engine: settings.storageEngine, segmentBytesMin, hasBucket };
-    const nodes = member === null ? null : new NodeRegistry({ ...settings, member, metadata });
+    const nodes = member === null ? null : new NodeRegistry({ ...settings, log, member, metadata });
     const table = new TopicTable(member?.initialVoters[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
     const parts = { ...node, ...errorHook, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };

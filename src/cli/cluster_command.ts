@@ -40,6 +40,7 @@ const clusterFlags = () =>
       valueName: "N",
       help: "(remove, balance) Bytes per second that each node sends or receives for reassignments; 0 is unlimited",
     }),
+    cancel: flag(trueOrFalse().default(false), { help: "(remove) Cancel the removal of these nodes" }),
     data: flag(text().min(1).default("./data"), {
       valueName: "DIR",
       help: "(recover) Data directory of the stopped node",
@@ -64,7 +65,7 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
   flags: {
     "": STATUS_FLAGS,
     status: STATUS_FLAGS,
-    remove: [...CONNECTION, "throttle"],
+    remove: [...CONNECTION, "throttle", "cancel"],
     balance: [...CONNECTION, "dryRun", "throttle"],
     recover: ["data", "prepare", "survivors", "unsafe"],
   },
@@ -77,7 +78,8 @@ one node stops. Otherwise it prints the reasons and exits with code 1.
 
 "remove" and "balance" wait for their reassignments, which continue if you press Ctrl-C. A node can
 be removed while it is down. If several nodes are permanently lost, remove them in one command;
-otherwise the reassignments wait for the remaining ones.
+otherwise the reassignments wait for the remaining ones. "remove --cancel" keeps the nodes; replicas
+that have already moved stay where they are.
 
 "recover" runs on a stopped node after a permanent loss of quorum. It only reports what could be
 lost unless you add --unsafe. If several nodes survive, run it with --prepare on each, collect the
@@ -96,6 +98,7 @@ Commands:
 Examples:
   sentinel cluster status --wait
   sentinel cluster remove 4 5
+  sentinel cluster remove --cancel 4
   sentinel cluster balance --dry-run
   sentinel cluster recover --data ./data --prepare >> survivors.json
   sentinel cluster recover --data ./data --survivors survivors.json --unsafe`;
@@ -212,20 +215,35 @@ async function remove(context: CommandContext, flags: ClusterFlags, leaving: rea
   if (leaving.length === 0) {
     return await usageError(context, "Error: cluster remove requires a node ID, as in: sentinel cluster remove 3");
   }
+  if (flags.cancel) return await cancelRemoval(context, flags, leaving);
   const stays = ({ id }: { readonly id: NodeId }): boolean => !leaving.includes(id);
   // The first broker listed is the one we are connected to. If it is being removed, switch to a remaining node, because
   // it shuts down before it can report completion.
   const { brokers } = await withClient(context, flags, (client) => client.metadata([]));
   const at = brokers.findIndex(stays);
+  let kept: readonly NodeId[] = [];
   await withClient(context, at > 0 ? withBroker(flags, brokers[at]!) : flags, async (client) => {
     for (const node of leaving) {
       await client.placement.removeNode(node, flags.throttle);
       await context.output.lineNow(`Removing node ${node}: reassigning its replicas to other nodes`);
     }
-    await waitForStatus(context, client, ({ nodes }) => nodes.every(stays));
+    await waitForStatus(context, client, ({ nodes }) => nodes.every((node) => stays(node) || !node.isLeaving));
+    kept = (await client.placement.status()).nodes.filter((node) => !stays(node)).map(({ id }) => id);
   });
-  for (const node of leaving) context.output.line(`Removed node ${node}`);
-  return EXIT_DONE;
+  for (const node of leaving) {
+    context.output.line(kept.includes(node) ? `The removal of node ${node} was cancelled` : `Removed node ${node}`);
+  }
+  return kept.length === 0 ? EXIT_DONE : EXIT_FAILED;
+}
+
+function cancelRemoval(context: CommandContext, flags: ClusterFlags, nodes: readonly NodeId[]): Promise<number> {
+  return withClient(context, flags, async (client) => {
+    for (const node of nodes) {
+      await client.placement.cancelRemoval(node);
+      context.output.line(`Node ${node} stays in the cluster. Run "sentinel cluster balance" to move replicas back`);
+    }
+    return EXIT_DONE;
+  });
 }
 
 function balance(context: CommandContext, flags: ClusterFlags): Promise<number> {
@@ -245,6 +263,7 @@ async function waitForStatus(
   isDone: (status: ClusterStatusReply) => boolean,
 ): Promise<void> {
   let [lastLine, lastLineMs] = ["", -Infinity];
+  let lastReasons: readonly string[] = [];
   for (let status = await client.placement.status(); !isDone(status); status = await client.placement.status()) {
     const down = status.nodes.filter(({ downMs, isLeaving }) => downMs !== null && !isLeaving).map(({ id }) => id);
     const line = `${describeProgress(status)}${down.length > 0 ? `; nodes down: ${down.join(", ")}` : ""}`;
@@ -253,6 +272,11 @@ async function waitForStatus(
       [lastLine, lastLineMs] = [line, platform.clock.monotonicMs()];
       await output.lineNow(line);
     }
+    const reasons = status.removals.flatMap(({ node, waitingFor }) =>
+      waitingFor.map((each) => `Node ${node}: ${each}`)
+    );
+    for (const reason of reasons) if (!lastReasons.includes(reason)) await output.lineNow(reason);
+    lastReasons = reasons;
     await new Promise<void>((resolve) => void platform.clock.after(POLL_INTERVAL_MS, resolve));
   }
 }
@@ -295,6 +319,8 @@ function showStatus(output: Output, { status, metadata, topics }: StatusReport, 
       { topic, partition, replicas, rack },
     ) => [topic, partition, replicas.join(), rack]),
   );
+  const removals = status.removals.flatMap(({ node, waitingFor }) => waitingFor.map((reason) => [node, reason]));
+  showList(output, "Removals in progress", ["NODE", "WAITING FOR"], removals);
   const { isSafeToStop, unsafeReasons, downtimeReasons } = status;
   if (isSafeToStop) return output.line("Any one node can be stopped safely");
   const isAccepted = allowsDowntime && unsafeReasons.length === 0;

@@ -19,6 +19,7 @@ import {
   printHelp,
   usageErrorWithHint,
 } from "./command.ts";
+import { EXIT_REMOVED } from "./exit_codes.ts";
 import { readSmallFile } from "./file_chunks.ts";
 import { readArguments, resolveFlags, sourceOf } from "./flags.ts";
 import { createLogger, type Log } from "./logger.ts";
@@ -114,13 +115,13 @@ async function run(
     server = await startServer(platform, settings, {
       ...startHooks(output, log, where, () => isRecovered = true),
       shutdownRequested: stop.requested,
-      removed: stop.fail,
+      removed: (reason) => stop.fail(reason, EXIT_REMOVED),
       failed: stop.fail,
     });
     await announce(context, settings, { server, startMs, shutdownRequested: stop.requested });
   } catch (thrown) {
     // Shutdown was requested while the node was waiting for its peers. There is nothing to close.
-    if (thrown instanceof SentinelError && thrown.code === "shutting_down") return EXIT_DONE;
+    if (thrown instanceof SentinelError && thrown.code === "shutting_down") return await reportStop(output, stop);
     // If the server has started, the failure came from writing the ready file or standard output.
     await server?.stop(0);
     const what = server !== null
@@ -146,9 +147,14 @@ async function run(
     return EXIT_FAILED;
   }
   stop.cancel();
-  if (stop.failure === null) return EXIT_DONE;
-  await output.error(stop.failure);
-  return EXIT_FAILED;
+  return await reportStop(output, stop);
+}
+
+/** Prints the reason for a shutdown that no signal requested, and returns the exit code. */
+async function reportStop(output: Output, { failure }: Stop): Promise<number> {
+  if (failure === null) return EXIT_DONE;
+  await output.error(failure.reason);
+  return failure.exitCode;
 }
 
 /** Returns the validated settings, or the exit code after printing help or a usage error. */
@@ -251,15 +257,15 @@ async function announce(
 interface Stop {
   readonly requested: Promise<void>;
   readonly cancel: () => void;
-  /** Requests shutdown without a signal. The command then prints `reason` and exits with code 1. */
-  readonly fail: (reason: string) => void;
-  failure: string | null;
+  /** Requests shutdown without a signal. The command then prints `reason` and exits, by default with code 1. */
+  readonly fail: (reason: string, exitCode?: number) => void;
+  failure: { readonly reason: string; readonly exitCode: number } | null;
 }
 
 function listenForStop({ stops }: CommandContext): Stop {
   const { promise: requested, resolve } = Promise.withResolvers<void>();
-  const fail = (reason: string): void => {
-    stop.failure = reason;
+  const fail = (reason: string, exitCode: number = EXIT_FAILED): void => {
+    stop.failure = { reason, exitCode };
     resolve();
   };
   const stop: Stop = { requested, cancel: stops.takeOver(() => resolve()), fail, failure: null };

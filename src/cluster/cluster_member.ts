@@ -113,14 +113,19 @@ export class ClusterMember {
     return (this.#metadata?.leaderlessMs ?? 0) >= LIMITS.controllerContactMsMax;
   }
 
-  /** The nodes that can be assigned new replicas: all except those being removed. */
+  /** The nodes that can be assigned new replicas: all except those that are being removed or are on standby. */
   get nodes(): readonly NodeId[] {
     return this.#nodes;
   }
 
-  /** Updates the cluster membership after a node has joined or been removed. */
-  setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], removed: readonly NodeId[]): void {
-    this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id));
+  /** Updates the cluster membership after a node has joined or been removed. See `NodeRegistry.standby`. */
+  setNodes(
+    nodes: readonly PeerAddress[],
+    leaving: readonly NodeId[],
+    removed: readonly NodeId[],
+    standby: readonly NodeId[] = [],
+  ): void {
+    this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id) && !standby.includes(id));
     this.#removed = [...leaving, ...removed];
     const others = nodes.filter(({ id }) => id !== this.node);
     this.view.setOthers(others);

@@ -35,7 +35,14 @@ export interface ClusterStatus extends StopSafety {
   readonly moves: readonly (OngoingReassignment & { readonly remainingOffsets: number | null })[];
   /** The `--throttle` of the reassignments in bytes per second, or null. */
   readonly throttle: number | null;
+  readonly removals: readonly OngoingRemoval[];
   readonly troubles: readonly ReplicaProblem[];
+}
+
+export interface OngoingRemoval {
+  readonly node: NodeId;
+  /** What must happen before the node is removed, as sentences for an operator. */
+  readonly waitingFor: readonly string[];
 }
 
 /** An unhealthy replica on a node that is up. */

@@ -11,6 +11,7 @@ import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { FeatureLevels } from "./feature_levels.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 import { NodeRacks } from "./node_racks.ts";
+import { NodeReplacements, replacementRecord } from "./node_replacements.ts";
 import { ReassignmentThrottle } from "./reassignment_throttle.ts";
 import type { JoiningNode } from "../cluster/peers.ts";
 import type { InitialVoter } from "../storage/data_directory.ts";
@@ -21,6 +22,7 @@ export interface NodeRegistryOptions {
   readonly metadata: MetadataLog;
   /** The highest feature level that this node supports. */
   readonly featureLevelMax: number;
+  readonly log?: ((level: "info" | "warn", message: string) => void) | undefined;
 }
 
 /** The id assigned to a joining node, and the current nodes of the cluster. */
@@ -34,6 +36,7 @@ export class NodeRegistry {
   onChange: () => void = () => {};
   readonly racks: NodeRacks;
   readonly throttle: ReassignmentThrottle;
+  readonly replacements = new NodeReplacements();
   readonly #options: NodeRegistryOptions;
   readonly #nodes: Map<NodeId, InitialVoter>;
   /** Ids of nodes that were removed: they are never reused. */
@@ -45,9 +48,11 @@ export class NodeRegistry {
   /** True from the start of a snapshot until its first node record. */
   #isResetPending = false;
   #isChanged = false;
+  #hasAppliedJoin: boolean;
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options;
+    this.#hasAppliedJoin = !options.member.hasJoined;
     this.racks = new NodeRacks(options);
     this.throttle = new ReassignmentThrottle(options.metadata);
     this.#levels = new FeatureLevels({ ...options, supported: options.featureLevelMax });
@@ -65,6 +70,30 @@ export class NodeRegistry {
 
   get leaving(): NodeId[] {
     return [...this.#leaving];
+  }
+
+  /**
+   * Empty nodes that have not started to replace their predecessor. They get no replicas and no vote, because the empty
+   * directory may only mean that a volume is not mounted.
+   */
+  get standby(): NodeId[] {
+    return this.#standbyIf(this.leaving);
+  }
+
+  #standbyIf(leaving: readonly NodeId[]): NodeId[] {
+    return this.ids.flatMap((id) => leaving.includes(id) ? [] : this.replacements.successorOf(id) ?? []);
+  }
+
+  /** The nodes that could hold replicas if node `id` were leaving. */
+  remainingWithout(id: NodeId): NodeId[] {
+    const leaving = [...this.leaving, id];
+    const excluded = [...leaving, ...this.#standbyIf(leaving)];
+    return this.ids.filter((other) => !excluded.includes(other));
+  }
+
+  /** False until this node has applied the record of its own join, and thereby knows whether it has a predecessor. */
+  get hasAppliedJoin(): boolean {
+    return this.#hasAppliedJoin;
   }
 
   /** On the controller, raises the feature level if every node supports a higher one. */
@@ -102,6 +131,7 @@ export class NodeRegistry {
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isResetPending = true;
     if (this.#levels.apply(record) || this.racks.apply(record) || this.throttle.apply(record)) return true;
+    if (this.replacements.apply(record)) return this.#isChanged = true;
     if (!this.validate(record)) return false;
     // Clear lazily, because a cluster whose membership never changed has no node records.
     if (this.#isResetPending) {
@@ -123,6 +153,7 @@ export class NodeRegistry {
       this.#leaving.delete(id);
       this.#removed.delete(id);
       this.#nodes.set(id, nodeOf(record));
+      this.#hasAppliedJoin ||= id === this.#options.member.node;
     }
     return true;
   }
@@ -131,7 +162,7 @@ export class NodeRegistry {
   validate(record: MetadataRecord): boolean {
     if (record.type === "node" || record.type === "node_address") nodeOf(record);
     else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
-    else return this.#levels.validate(record) || this.racks.validate(record) || this.throttle.validate(record);
+    else return [this.#levels, this.racks, this.throttle, this.replacements].some((table) => table.validate(record));
     return true;
   }
 
@@ -144,6 +175,7 @@ export class NodeRegistry {
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
       ...[...this.#removed].map((id) => ({ type: "node_gone", id })),
+      ...this.replacements.snapshot(),
     ];
   }
 
@@ -153,7 +185,7 @@ export class NodeRegistry {
     this.#isResetPending = false;
     if (!this.#isChanged) return;
     this.#isChanged = false;
-    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#removed]);
+    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#removed], this.standby);
     this.onChange();
   }
 
@@ -162,24 +194,72 @@ export class NodeRegistry {
    * throw to reject the removal.
    */
   leave(id: NodeId, check: (remaining: readonly NodeId[]) => void): Promise<void> {
-    return this.#mutex.run(async () => {
-      const { metadata, member } = this.#options;
-      await metadata.whenCurrent();
+    return this.#change(async () => {
       if (this.#leaving.has(id) || this.#removed.has(id)) return;
-      if (!this.#nodes.has(id)) {
-        throw new SentinelError(
-          "invalid_parameter",
-          `Node ${id} does not exist. The cluster has nodes ${this.ids.join(", ")}`,
-        );
+      this.#mustGet(id);
+      check(this.remainingWithout(id));
+      await this.#options.metadata.append([{ type: "node_leaves", id }]);
+      const successor = this.replacements.successorOf(id);
+      const action = successor === null ? `Removing node ${id}` : `Replacing node ${id} with node ${successor}`;
+      this.#options.log?.("info", `${action}: its replicas are being reassigned`);
+    });
+  }
+
+  /** Cancels the removal of a node. Does nothing if the node is not leaving. */
+  stay(id: NodeId): Promise<void> {
+    return this.#change(async () => {
+      const node = this.#mustGet(id);
+      if (!this.#leaving.has(id)) return;
+      const successor = this.replacements.successorOf(id);
+      if (successor !== null) {
+        const detail = `The removal of node ${id} cannot be cancelled, because node ${successor} has taken over its ` +
+          `address. To keep node ${id}, stop node ${successor} and start node ${id} with its data directory`;
+        throw new SentinelError("invalid_parameter", detail);
       }
-      check(member.nodes.filter((other) => other !== id));
-      await metadata.append([{ type: "node_leaves", id }]);
+      await this.#options.metadata.append([nodeRecord(node)]);
+      this.#options.log?.("info", `The removal of node ${id} was cancelled`);
+    });
+  }
+
+  /** Node `id` is back with its data before it was replaced. It stays, and its successor leaves instead. */
+  abandonReplacement(id: NodeId, successor: NodeId): Promise<void> {
+    return this.#change(async () => {
+      if (this.replacements.successorOf(id) !== successor) return;
+      // Replicas that have already moved must move back before the node is ready.
+      const others = this.standby.includes(successor) ? [] : [successor];
+      const predecessors = [...this.replacements.predecessorsOf(successor), ...others];
+      await this.#options.metadata.append([
+        nodeRecord(this.#mustGet(id)),
+        { type: "node_leaves", id: successor },
+        ...predecessors.map((each) => replacementRecord(each, each === id ? null : id)),
+      ]);
+      this.#options.log?.(
+        "info",
+        `Node ${id} is back with its data. Removing node ${successor}, which had its address`,
+      );
+    });
+  }
+
+  /** Makes a standby an ordinary node if its predecessor has moved to another address. */
+  unlinkMoved(): Promise<void> {
+    return this.#change(async () => {
+      const moved = this.ids.filter((id) => {
+        const successor = this.#nodes.get(this.replacements.successorOf(id) ?? id)!;
+        return !this.#leaving.has(id) && !this.#idsAt(successor.address).includes(id);
+      });
+      if (moved.length > 0) await this.#options.metadata.append(moved.map((id) => replacementRecord(id, null)));
     });
   }
 
   /** Permanently removes nodes that no longer have a replica or a vote. Their connections are rejected from then on. */
   async forget(ids: readonly NodeId[]): Promise<void> {
-    if (ids.length > 0) await this.#options.metadata.append(ids.map((id) => ({ type: "node_gone", id })));
+    if (ids.length === 0) return;
+    const lines = ids.map((id) => {
+      const successor = this.replacements.successorOf(id);
+      return `Node ${id} was removed from the cluster${successor === null ? "" : ` and replaced by node ${successor}`}`;
+    });
+    await this.#options.metadata.append(ids.map((id) => ({ type: "node_gone", id })));
+    for (const line of lines) this.#options.log?.("info", line);
   }
 
   /** Removes all other nodes after they were lost. The survivors remain, even if they were leaving or removed. */
@@ -198,11 +278,47 @@ export class NodeRegistry {
       const known = [...this.#nodes.values()].find((node) => node.directoryId === directoryId);
       const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#removed);
       if (known === undefined) {
-        this.#assertRoomFor(formatAddress(address));
-        await metadata.append([nodeRecord({ id: nodeId, address, directoryId })]);
+        await this.#add({ id: nodeId, address, directoryId });
       }
       return { nodeId, nodes: [...this.#nodes.values()] };
     });
+  }
+
+  async #add(node: InitialVoter): Promise<void> {
+    const { metadata, member, log } = this.#options;
+    const address = formatAddress(node.address);
+    const predecessors = member.isEnabled("nodeReplacement") ? this.#idsAt(node.address) : [];
+    // A full cluster must still be able to replace a node.
+    if (predecessors.length === 0) this.#assertRoomFor(address);
+    const { standby } = this;
+    await metadata.append([
+      nodeRecord(node),
+      ...predecessors.map((id) => replacementRecord(id, node.id)),
+      // An earlier empty node that is still on standby has nothing worth waiting for.
+      ...predecessors.filter((id) => standby.includes(id)).map((id) => ({ type: "node_leaves", id })),
+    ]);
+    if (predecessors.length === 0) return log?.("info", `Node ${node.id} (${address}) joined the cluster`);
+    const detail = `with an empty data directory at the address of node ${predecessors.join(" and node ")}`;
+    log?.("warn", `Node ${node.id} (${address}) joined the cluster ${detail}. Check that its volume is mounted`);
+  }
+
+  #idsAt(address: InitialVoter["address"]): NodeId[] {
+    return this.ids.filter((id) => formatAddress(this.#nodes.get(id)!.address) === formatAddress(address));
+  }
+
+  /** Runs a change on the controller, after all earlier changes have been applied. */
+  #change(work: () => Promise<void>): Promise<void> {
+    return this.#mutex.run(async () => {
+      await this.#options.metadata.whenCurrent();
+      await work();
+    });
+  }
+
+  #mustGet(id: NodeId): InitialVoter {
+    const node = this.#nodes.get(id);
+    if (node !== undefined) return node;
+    const state = this.#removed.has(id) ? "has been removed" : "does not exist";
+    throw new SentinelError("invalid_parameter", `Node ${id} ${state}. The cluster has nodes ${this.ids.join(", ")}`);
   }
 
   #assertRoomFor(address: string): void {

@@ -14,7 +14,7 @@ const words = (text: string): string[] => text.trim().split(/\s+/);
 
 /** Nodes of older versions send these names during a rolling upgrade. Add names, but never change or remove one. */
 const RPC_NAMES = words(`
-  admitNode allocateProducerId alterBrokerConfig alterQuotas alterTopic append appendBarrier appendBatch changeLeases
+  admitNode allocateProducerId alterBrokerConfig alterQuotas alterTopic append appendBarrier appendBatch cancelRemoval changeLeases
   committedProducer createAcls createToken createTopic deleteAcls deleteRecordsBefore deleteTopic describeProducers
   describeQuorum electPreferred fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
   listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce

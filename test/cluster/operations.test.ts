@@ -143,8 +143,10 @@ deepTest(
     await assert.rejects(world.remove(nodes[1], 2), /it is down and has the only replica of single-0/);
     await world.done(nodes[1].broker.deleteTopic("single"));
     await assert.rejects(world.remove(nodes[1], 2), /orders has 3 replicas, but only 2 node\(s\) would remain/);
-    const fresh = await world.serve("n2", THREE);
+    const fresh = world.launch("n2", THREE);
+    await world.until(() => fresh.broker?.describeCluster().controller > 0, "the empty node to join");
     await world.remove(fresh, 2);
+    await world.ready(fresh);
     assert.deepEqual([replicasOf(fresh, "orders"), replicasOf(fresh, OFFSETS_TOPIC)], ["1,3,4", "1,3,4"]);
     assert.match(await failureOf(world, world.launch("n5", THREE, disk)), /^Node 2 was removed .* Empty the directory/);
     world.crash(nodes[1]);

@@ -77,6 +77,7 @@ export class FakeBroker implements BrokerApi {
     moves: () => [],
     throttle: async () => {},
     removeNode: async () => {},
+    cancelRemoval: async () => {},
     balance: async () => [],
     describeQuorum: async () => ({ leader: 1, epoch: 0, highWatermark: 0, voters: [], observers: [] }),
     status: async () => ({
@@ -85,6 +86,7 @@ export class FakeBroker implements BrokerApi {
       viewAgeMs: 0,
       moves: [],
       throttle: null,
+      removals: [],
       troubles: [],
       isSafeToStop: true,
       unsafeReasons: [],

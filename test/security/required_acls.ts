@@ -111,6 +111,7 @@ export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   listQuotas: ["describe_configs cluster"],
   clusterStatus: ["describe cluster"],
   removeNode: ["alter cluster"],
+  cancelRemoval: ["alter cluster"],
   balance: ["alter cluster"],
 };
 

@@ -174,6 +174,7 @@ const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   listQuotas: {},
   clusterStatus: {},
   removeNode: { node: 2 },
+  cancelRemoval: { node: 2 },
   balance: {},
 };
 

@@ -231,6 +231,24 @@ export const PLACEMENT_OPERATIONS = {
     awaitMetadata: "this_node",
   }),
 
+  /**
+   * Cancels the removal of a node, and the reassignments that are moving replicas off it. Replicas that have already
+   * moved stay where they are. Fails with `invalid_parameter` if the node has been removed or is being replaced.
+   */
+  cancelRemoval: operation({
+    handle: async ({ nodeController }: BrokerNode, id: NodeId): Promise<void> => {
+      if (nodeController === null) {
+        throw new SentinelError("invalid_parameter", "Cannot cancel a removal: this broker is not part of a cluster");
+      }
+      await nodeController.cancelRemoval(id);
+    },
+    acl: onCluster("alter"),
+    route: "controller",
+    rpcName: "cancelRemoval",
+    idempotent: true,
+    awaitMetadata: "this_node",
+  }),
+
   /** Returns the reassignments that spread partitions evenly over the nodes, and starts them unless it is a dry run. */
   balance: operation({
     handle: async (node: BrokerNode, isDryRun: boolean): Promise<readonly OngoingReassignment[]> => {
@@ -462,6 +480,7 @@ async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
       remainingOffsets: remaining.get(partitionName(move.topic, move.partition)) ?? null,
     })),
     throttle: node.nodeRegistry?.throttle.bytesPerSecond ?? null,
+    removals: node.nodeController?.removals(troubles) ?? [],
     troubles,
     ...assessStopSafety(groups, reports, unknowns),
   };

@@ -160,6 +160,11 @@ export class ClusterAdmin {
     await this.#request("removeNode", { node, throttle }, emptyReply, LIMITS.forwardTimeoutMs);
   }
 
+  /** Cancels the removal of a node. Rejects with `invalid_parameter` if it has been removed or is being replaced. */
+  async cancelRemoval(node: NodeId): Promise<void> {
+    await this.#request("cancelRemoval", { node }, emptyReply, LIMITS.forwardTimeoutMs);
+  }
+
   /** Returns the reassignments that balance the partitions, and starts them unless `dryRun` is true. */
   async balance(dryRun: boolean, throttle?: number): Promise<BalanceReply["moves"]> {
     return (await this.#request("balance", { dryRun, throttle }, balanceReply, LIMITS.forwardTimeoutMs)).moves;

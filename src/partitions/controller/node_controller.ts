@@ -1,8 +1,9 @@
 /**
  * Manages cluster membership. Every node tracks which of its peers are reachable. The controller also chooses the
- * voters of the metadata log, assigns replicas to nodes that have joined, and moves replicas off nodes that are leaving.
- * It keeps no state besides the metadata, so a new controller continues where the previous one stopped.
+ * voters of the metadata log, assigns replicas to nodes that have joined, moves replicas off nodes that are leaving, and
+ * replaces dead nodes with empty ones at the same address. It keeps no state besides the metadata, so a new controller continues where the previous one stopped.
  */
+import { Mutex } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -13,7 +14,13 @@ import type { ReassignmentRequest } from "../../metadata/topic_table.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Topic } from "../topic_registry.ts";
 import type { NodeRegistry } from "../../metadata/node_registry.ts";
-import type { ClusterStatus, OngoingReassignment } from "../../metadata/cluster_status.ts";
+import type {
+  ClusterStatus,
+  OngoingReassignment,
+  OngoingRemoval,
+  ReplicaProblem,
+} from "../../metadata/cluster_status.ts";
+import { drainObstacles, replacementObstacle } from "./node_removal.ts";
 import {
   balancingReassignments,
   internalRackReassignments,
@@ -39,6 +46,8 @@ export class NodeController {
   readonly #options: NodeControllerOptions;
   /** The time at which each node was last seen up, or first became known if it has never been up. */
   readonly #lastSeenMs = new Map<NodeId, number>();
+  /** Keeps a reconciliation round from draining or removing a node whose removal is being cancelled. */
+  readonly #mutex = new Mutex();
   #controllerSeenMs: number;
   /** The committed voters of the metadata log at the last check. */
   #voters = "";
@@ -65,6 +74,8 @@ export class NodeController {
   #tick(): void {
     const { clock, metadata, member } = this.#options;
     this.checkLiveness();
+    // A rebuild replaces the replica, so the listener is added in every round.
+    metadata.replica.onAdvance.add(this.#logVoters);
     this.#logVoters();
     if (metadata.controller === member.node && !this.#isReconciling) void this.#reconcile();
     this.#cancel = clock.after(LIMITS.membershipCheckMs, () => this.#tick());
@@ -106,14 +117,14 @@ export class NodeController {
     return chooseVoters({ candidates, voters, controller: member.node });
   }
 
-  #logVoters(): void {
+  readonly #logVoters = (): void => {
     const { metadata: { members }, log } = this.#options;
     if (members?.isCommitted !== true) return;
     const before = this.#voters;
     this.#voters = members.voters.map(({ node }) => node).sort((one, other) => one - other).join(", ");
     if (before === "" || before === this.#voters) return;
     log?.("info", `The voters of the metadata log changed from nodes ${before} to nodes ${this.#voters}`);
-  }
+  };
 
   /** Updates and returns the liveness of every node, as seen from this one. */
   checkLiveness(): Pick<ClusterStatus, "nodes" | "viewAgeMs"> {
@@ -148,6 +159,54 @@ export class NodeController {
     });
   }
 
+  /** Runs on the controller. See `PLACEMENT_OPERATIONS.cancelRemoval`. */
+  cancelRemoval(node: NodeId): Promise<void> {
+    const { nodes, member } = this.#options;
+    return this.#mutex.run(async () => {
+      const wasLeaving = nodes.leaving.includes(node);
+      await nodes.stay(node);
+      if (!wasLeaving) return;
+      const undone = this.#layout.topics.flatMap(({ entry: { name: topic, assignment, moves }, replicas }) =>
+        [...moves].flatMap(([partition, before]) => {
+          const target = assignment![partition]!;
+          const isDrain = before?.includes(node) === true && !target.includes(node);
+          const canUndo = isDrain && before.every((id) => member.nodes.includes(id)) &&
+            replicas[partition]!.leader !== null;
+          return canUndo ? [{ topic, partition, nodes: before, before: target }] : [];
+        })
+      );
+      await this.#startReassignments(undone);
+    });
+  }
+
+  /** Describes the removals in progress. `problems` are the replica problems that the nodes have reported. */
+  removals(problems: readonly ReplicaProblem[]): OngoingRemoval[] {
+    return this.#options.nodes.leaving.map((node) => ({ node, waitingFor: this.#removalObstacles(node, problems) }));
+  }
+
+  /** A node that has taken over the address of a member is not ready until it has that member's replicas and vote. */
+  get notReadyReasons(): string[] {
+    const { nodes, member } = this.#options;
+    if (!nodes.hasAppliedJoin) return ["The metadata log is being copied from the controller"];
+    return nodes.replacements.predecessorsOf(member.node).map((id) =>
+      nodes.leaving.includes(id)
+        ? `This node is replacing node ${id}: ${this.#removalObstacles(id).join(". ") || "that node is being removed"}`
+        : `This node is empty and is waiting to replace node ${id}: ${this.#standbyReason(id)}`
+    );
+  }
+
+  #standbyReason(id: NodeId): string {
+    const { nodes, metadata, settings } = this.#options;
+    const obstacle = metadata.controller === null
+      ? "the metadata log has no live quorum"
+      : replacementObstacle(id, { ...this.#layout, staying: nodes.remainingWithout(id) });
+    if (obstacle !== null) return obstacle;
+    const when = settings.autoReplace
+      ? `that node must have been down for ${settings.replaceNodeAfterMs} ms (--replace-node-after-ms)`
+      : "automatic replacement is disabled (--auto-replace)";
+    return `${when}. Restart with its data directory, or replace it now with: sentinel cluster remove ${id}`;
+  }
+
   /** See `PLACEMENT_OPERATIONS.balance`. */
   async balance(isDryRun: boolean): Promise<readonly OngoingReassignment[]> {
     const moves = balancingReassignments(this.#layout);
@@ -156,12 +215,13 @@ export class NodeController {
   }
 
   get #layout(): Layout {
-    const { topics, member } = this.#options;
+    const { topics, member, nodes } = this.#options;
     return {
       topics: [...topics.values()],
       staying: member.nodes,
       isUp: (node) => member.view.isUp(node),
       rackOf: (node) => member.rackOf(node),
+      successorOf: (node) => nodes.replacements.successorOf(node),
     };
   }
 
@@ -177,8 +237,11 @@ export class NodeController {
       await this.#reconcileVoters();
       await nodes.storeAddresses();
       await nodes.racks.store(nodes.ids);
-      await nodes.forget(nodes.leaving.filter((node) => this.#isRemovable(node)));
-      await this.#startReassignments(requiredReassignments(this.#layout));
+      await this.#mutex.run(async () => {
+        await this.#reconcileReplacements();
+        await nodes.forget(nodes.leaving.filter((node) => this.#removalObstacles(node).length === 0));
+        await this.#startReassignments(requiredReassignments(this.#layout));
+      });
       await this.#startReassignments(internalRackReassignments(this.#layout));
       await nodes.throttle.expire(() => nodes.leaving.length === 0 && !this.#isReassigning);
     } catch (thrown) {
@@ -187,16 +250,43 @@ export class NodeController {
     this.#isReconciling = false;
   }
 
-  /**
-   * A partition whose reassignment target changed midway may have voters that the metadata does not list, so a node can
-   * be removed only when no reassignment is in progress.
-   */
-  #isRemovable(node: NodeId): boolean {
-    const { voters, isCommitted } = this.#options.metadata.members!;
-    return isCommitted && voters.every((voter) => voter.node !== node) &&
-      this.#layout.topics.every(({ entry: { assignment, moves } }) =>
-        assignment!.every((nodes, partition) => !nodes.includes(node) && (moves.get(partition) ?? null) === null)
-      );
+  /** Starts the replacements that are due, and abandons those whose predecessor has returned. */
+  async #reconcileReplacements(): Promise<void> {
+    const { nodes, settings } = this.#options;
+    await nodes.unlinkMoved();
+    const downMsOf = new Map(this.checkLiveness().nodes.map(({ id, downMs }) => [id, downMs]));
+    for (const [id, downMs] of downMsOf) {
+      const successor = nodes.replacements.successorOf(id);
+      if (successor === null || nodes.leaving.includes(successor)) continue;
+      const successorDownMs = downMsOf.get(successor) ?? null;
+      if (downMs === null && (successorDownMs ?? 0) >= LIMITS.replacementAbandonMs) {
+        return await nodes.abandonReplacement(id, successor);
+      }
+      const isDue = settings.autoReplace && downMs !== null && downMs >= settings.replaceNodeAfterMs;
+      if (!isDue || successorDownMs !== null || nodes.leaving.includes(id)) continue;
+      // Committing the record proves that the metadata log has a live quorum.
+      if (replacementObstacle(id, { ...this.#layout, staying: nodes.remainingWithout(id) }) === null) {
+        await this.remove(id);
+      }
+    }
+  }
+
+  /** What must happen before a leaving node can be removed. */
+  #removalObstacles(node: NodeId, problems: readonly ReplicaProblem[] = []): string[] {
+    const { metadata: { members }, nodes, member: { view } } = this.#options;
+    const obstacles = drainObstacles(node, this.#layout, problems);
+    const voters = members?.voters.map((voter) => voter.node) ?? [];
+    // A dead voter is removed before its successor is added. The quorum is weaker until both have happened.
+    const missing = this.#targetVoters().filter((id) =>
+      !voters.includes(id) && (voters.includes(node) || view.isUp(id) || id === nodes.replacements.successorOf(node))
+    );
+    for (const id of missing) {
+      obstacles.push(`Node ${id} must become a voter of the metadata log${view.isUp(id) ? "" : ", but it is down"}`);
+    }
+    if (missing.length === 0 && (members?.isCommitted !== true || voters.includes(node))) {
+      obstacles.push("The voters of the metadata log are being changed");
+    }
+    return obstacles;
   }
 
   async #startReassignments(moves: readonly OngoingReassignment[]): Promise<void> {

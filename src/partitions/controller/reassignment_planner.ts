@@ -13,6 +13,8 @@ export interface Layout {
   readonly staying: readonly NodeId[];
   readonly isUp: (node: NodeId) => boolean;
   readonly rackOf: (node: NodeId) => string | null;
+  /** The empty node that has taken over a node's address, if any. */
+  readonly successorOf?: (node: NodeId) => NodeId | null;
 }
 
 /** A reassignment temporarily needs a second replica, which requires `durability=fsync`. */
@@ -24,7 +26,8 @@ export function isMovable({ settings }: Topic): boolean {
  * Returns the reassignments that the controller starts automatically: those that raise a topic to its target
  * replication factor, and those that drain leaving nodes. Partitions without a leader are skipped until they have one.
  */
-export function requiredReassignments({ topics, staying, isUp, rackOf }: Layout): OngoingReassignment[] {
+export function requiredReassignments(layout: Layout): OngoingReassignment[] {
+  const { topics, staying, isUp, rackOf } = layout;
   const live = staying.filter(isUp).length;
   const due = topics.filter(isMovable).flatMap(
     ({ entry: { name: topic, assignment, growsTo = 0 }, replicas: localReplicas }) => {
@@ -40,8 +43,15 @@ export function requiredReassignments({ topics, staying, isUp, rackOf }: Layout)
     },
   );
   if (due.length === 0) return [];
-  const placed = refillReplicas(due, loadsOf(staying, isUp, topics.flatMap(({ entry }) => entry.assignment!), rackOf));
+  const assignments = topics.flatMap(({ entry }) => entry.assignment!).map((nodes) => withSuccessors(nodes, layout));
+  const wanted = due.map((partition) => ({ ...partition, nodes: withSuccessors(partition.nodes, layout) }));
+  const placed = refillReplicas(wanted, loadsOf(staying, isUp, assignments, rackOf));
   return due.map(({ topic, partition, nodes: before }, at) => ({ topic, partition, nodes: placed[at]!, before }));
+}
+
+/** A successor takes over the replicas of the node that it replaces. */
+function withSuccessors(nodes: readonly NodeId[], { staying, successorOf }: Layout): NodeId[] {
+  return [...new Set(nodes.map((node) => staying.includes(node) ? node : successorOf?.(node) ?? node))];
 }
 
 /**

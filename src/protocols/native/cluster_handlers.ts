@@ -87,6 +87,7 @@ export async function handleClusterStatus({ broker }: HandlerContext, payload: U
   return {
     ...status,
     moves: moves.map((move) => ({ ...move })),
+    removals: status.removals.map((removal) => ({ ...removal })),
     problems: problems.map((problem) => ({ ...problem })),
   };
 }
@@ -95,6 +96,11 @@ export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint
   const { node, throttle } = readPayload(payload, removeNodeRequest);
   if (throttle !== undefined) await broker.placement.throttle(throttle);
   await broker.placement.removeNode(node);
+  return {};
+}
+
+export async function handleCancelRemoval({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.placement.cancelRemoval(readPayload(payload, removeNodeRequest).node);
   return {};
 }
 

@@ -7,6 +7,7 @@ import type { RefCount } from "../../bytes/ref_count.ts";
 import { runWithinQuota } from "../../security/quotas.ts";
 import {
   handleBalance,
+  handleCancelRemoval,
   handleClusterStatus,
   handleHello,
   handleMetadata,
@@ -187,6 +188,8 @@ export class NativeSession {
         return handleClusterStatus(context, payload);
       case "removeNode":
         return handleRemoveNode(context, payload);
+      case "cancelRemoval":
+        return handleCancelRemoval(context, payload);
       case "balance":
         return handleBalance(context, payload);
       case "getByKey":

@@ -144,7 +144,7 @@ class Bootstrap {
       ...this.#dialing,
       address,
       log,
-      whoAmI: () => this.#me,
+      whoAmI: () => ({ ...this.#me, removed: this.#pool?.removed.slice(-LIMITS.removedNodesProbedMax) ?? [] }),
       onJoin: (joining) =>
         this.#pool?.admit(joining) ??
           Promise.reject(new SentinelError("not_leader", "the node is not in a cluster yet")),
@@ -177,8 +177,7 @@ class Bootstrap {
       pool.close();
       this.#hooks.onDuplicate?.(reason);
     };
-    const onRemoved = (reason: string) =>
-      this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`);
+    const onRemoved = (reason: string): void => void this.#reportRemoved(reason);
     const settings = new SettingsCheck(me, log);
     const compareSettings = (): string[] => settings.compare(pool.greetings, pool.nodeCount);
     const pool: PeerPool = this.#pool = new PeerPool({
@@ -215,6 +214,13 @@ class Bootstrap {
     };
   }
 
+  /** Tells the process to exit, and returns the message for the operator. */
+  #reportRemoved(reason: string): string {
+    const message = `${reason}. Empty the directory ${this.#directory.path} to join again`;
+    this.#hooks.onRemoved?.(message);
+    return message;
+  }
+
   #greetingOf({ founders, clusterId, nodeId, directoryId }: Membership, probed: readonly Probed[]): Greeting {
     const { runId } = this.#me;
     const initial = founders.find(({ id }) => id === nodeId)?.address ?? null;
@@ -232,7 +238,7 @@ class Bootstrap {
   }
 
   /** Briefly probes `--cluster` and the address with which this node joined. Throws if the list is another cluster's. */
-  async #probeAtRestart({ founders, nodeId }: Membership): Promise<Probed[]> {
+  async #probeAtRestart({ founders, clusterId, nodeId }: Membership): Promise<Probed[]> {
     const listed = this.#addresses;
     const unlisted = founders.filter(({ id, address }) =>
       id === nodeId && !listed.some((other) => isSameAddress(address, other))
@@ -244,6 +250,16 @@ class Bootstrap {
         result: await Promise.race([this.#probe(address), late]),
       })),
     );
+    // Stop before storage is opened, so that a removed node's files stay as they are.
+    const isRemoved = probed.some(({ result }) =>
+      !("error" in result) && result.founding?.clusterId === clusterId && result.removed?.includes(nodeId) === true
+    );
+    if (isRemoved) {
+      throw new SentinelError(
+        "shutting_down",
+        this.#reportRemoved(`Node ${nodeId} was removed from cluster ${clusterId}`),
+      );
+    }
     const error = clusterIdMismatch(this.#me, listed, probed.slice(0, listed.length).map(({ result }) => result));
     if (error === null) return probed;
     throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${error}`);

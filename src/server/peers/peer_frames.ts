@@ -104,6 +104,7 @@ export const identityMessage = z.lazy(() =>
     directoryId: id,
     runId: id,
     list: text,
+    removed: z.array(nodeId).optional(),
     nodeId: nodeId.optional(),
     founding: z.object({
       clusterId: id,
@@ -141,6 +142,8 @@ export interface NodeIdentity {
   readonly founding: BootstrapInfo | null;
   /** Absent until the node accepts peers, and in older versions. */
   readonly nodeId?: NodeId | undefined;
+  /** The nodes that were most recently removed from the cluster. */
+  readonly removed?: NodeId[] | undefined;
 }
 
 /** The result of probing one address: the node's identity, or the reason for the failure. */

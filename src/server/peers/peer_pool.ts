@@ -47,6 +47,11 @@ export class PeerPool implements Peers {
     for (const node of [...this.#nodes.values()]) node.begin(events);
   }
 
+  /** The nodes that have been removed from the cluster, oldest first. */
+  get removed(): readonly NodeId[] {
+    return this.#removed;
+  }
+
   /** Replaces the set of nodes to dial. Connections from `removed` nodes are rejected from now on. */
   setNodes(nodes: readonly PeerAddress[], removed: readonly NodeId[] = []): void {
     if (this.#isClosed) return;

@@ -20,6 +20,7 @@ import {
   type NodeFault,
   POWER_LOSS,
   REPLACE,
+  REPLACE_ALL,
   RESTART,
   STALLED_DISK,
   STOP,
@@ -124,6 +125,11 @@ export const clusterFaults: readonly Fault[] = [
     faults: [EXPAND, ADD_AND_REMOVE, REPLACE, KILL],
     cyclesPerCluster: 4,
     nodes: 1,
+  }),
+  clusterFault("cluster-replace", "replace all three nodes with empty ones in turn, waiting only for readiness", {
+    cycles: 3,
+    faults: [REPLACE_ALL],
+    flags: ["--replace-node-after-ms", "1000"],
   }),
   clusterFault(
     "cluster-restart",

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { EXIT_REMOVED } from "../../../src/cli/exit_codes.ts";
 import type { NativeClient } from "../../../src/client/native/native_client.ts";
 import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { electLeadersApi } from "../../../src/protocols/kafka/wire/messages/elect_leaders.ts";
@@ -265,7 +266,7 @@ export const ADD_AND_REMOVE: NodeFault = {
       /Started reassignments:[^]*Partitions are balanced/,
     );
     await command(`cluster remove ${await idOf(node)} -broker ${node.address}`);
-    assert.equal((await node.process.stop({ signalSent: true })).code, 1);
+    assert.equal((await node.process.stop({ signalSent: true })).code, EXIT_REMOVED);
     await assert.rejects(node.start(), /was removed from cluster \S+ Empty the directory/);
     cluster.nodes = cluster.nodes.filter((each) => each !== node);
     await waitForFullReplication(injection);
@@ -280,9 +281,27 @@ export const REPLACE: NodeFault = {
     await node.process.kill();
     await rm(node.options.dataPath, { recursive: true });
     await injection.waitForFailover();
-    await node.change({ cluster: cluster.addresses.join(",") }).start();
-    await command(`cluster remove ${id} -broker ${node.address}`);
+    // The empty node is not ready until it has replaced the old one.
+    const started = node.change({ cluster: cluster.addresses.join(",") }).start();
+    const other = cluster.nodes.find((each) => each !== node)!;
+    await until("the empty node did not join", async () => {
+      const { nodes } = await withClient(other, (client) => client.placement.status());
+      return nodes.length > cluster.nodes.length;
+    });
+    await Promise.all([started, command(`cluster remove ${id} -broker ${other.address}`)]);
     await waitForFullReplication(injection);
+  },
+};
+
+/** Replaces every node with an empty one, as an upgrade of a node pool does: it waits only for readiness. */
+export const REPLACE_ALL: NodeFault = {
+  name: "replacing every node",
+  async run({ cluster }) {
+    for (const node of cluster.nodes) {
+      await node.process.kill();
+      await rm(node.options.dataPath, { recursive: true });
+      await node.start();
+    }
   },
 };
 

@@ -36,6 +36,8 @@ export interface TestbedOptions {
   readonly hasDisks?: boolean;
   /** Starts the nodes with the code of the previous commit, or of `SENTINEL_UPGRADE_FROM`. */
   readonly startsOnOldVersion?: boolean;
+  /** Extra flags for every node. */
+  readonly flags?: readonly string[];
 }
 
 export interface Testbed {
@@ -50,7 +52,8 @@ export interface Testbed {
 
 /** Starts the cluster and creates the topic with a replica on every node. Disposing `cleanup` tears everything down. */
 export async function openTestbed(
-  { nodes: count = 3, isMixed = false, network, hasDisks = false, startsOnOldVersion = false }: TestbedOptions,
+  { nodes: count = 3, isMixed = false, network, hasDisks = false, startsOnOldVersion = false, flags = [] }:
+    TestbedOptions,
   kind: ProgramKind,
   random: SeededRandom,
   cleanup: AsyncDisposableStack,
@@ -75,7 +78,9 @@ export async function openTestbed(
     ...(hasDisks ? { dataPath: disks[at]!.dataPath } : {}),
     ...(count === 1 ? { cluster: null } : {}),
   }));
-  const cluster = cleanup.use(await ClusterProcesses.start({ kinds, dataPath: path, canPartition, args, nodes }));
+  const cluster = cleanup.use(
+    await ClusterProcesses.start({ kinds, dataPath: path, canPartition, args: [...args, ...flags], nodes }),
+  );
   const first = ["-broker", cluster.addresses[0]!, ...args];
   const created = await sentinel([
     ...`topics create ${TOPIC} -partitions ${PARTITIONS} -replicas ${count}`.split(" "),

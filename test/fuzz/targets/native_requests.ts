@@ -155,6 +155,7 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
   listQuotas: {},
   clusterStatus: {},
   removeNode: { node: (random) => random.below(4) },
+  cancelRemoval: { node: (random) => random.below(4) },
   balance: { dryRun: (random) => random.pick([true, false]) },
 };
 const NAMES = Object.keys(FIELDS) as MessageName[];
@@ -196,6 +197,7 @@ const SCHEMAS = {
   listQuotas: access.listQuotasRequest,
   clusterStatus: placement.clusterStatusRequest,
   removeNode: placement.removeNodeRequest,
+  cancelRemoval: placement.removeNodeRequest,
   balance: placement.balanceRequest,
 } as const;
 

@@ -20,6 +20,7 @@ export const clusterStatusReply = z.lazy(() =>
     problems: z.array(z.object({ ...topicPartition, node: nodeId, detail: text })),
     // Older versions do not send the remaining fields.
     voters: z.array(nodeId).default([]),
+    removals: z.array(z.object({ node: nodeId, waitingFor: z.array(text) })).default([]),
     isSafeToStop: z.boolean().default(false),
     unsafeReasons: z.array(text).default(["This node runs an older version that cannot tell. Query an upgraded node"]),
     downtimeReasons: z.array(text).default([]),

@@ -41,6 +41,7 @@ export const MESSAGE_TYPES = {
   clusterStatus: 0x5340,
   removeNode: 0x5341,
   balance: 0x5342,
+  cancelRemoval: 0x5343,
 } as const;
 
 export type MessageName = keyof typeof MESSAGE_TYPES;
