@@ -24,10 +24,12 @@ test("removing a dead node lets a corrupt and an intact replica elect a leader",
   await corrupt(disks[0], "/data/orders-0", "first");
   const [b, c] = [world.launch("b", LIST, disks[0]), world.launch("c", LIST, disks[1])];
   for (const node of [b, c]) await world.ready(node);
-  await world.serve("a", LIST);
+  const empty = world.launch("a", LIST);
   await world.pass(10_000);
+  assert.match(empty.broker.notReadyReasons.join(), /no live quorum without it: orders-0/);
   assert.equal(c.broker.describeTopic("orders")!.partitions[0]!.leader, null);
   await world.done(c.broker.placement.removeNode(1));
+  await world.ready(empty);
   assert.deepEqual(await world.read(c, "orders"), ["first", "second"]);
 });
 
