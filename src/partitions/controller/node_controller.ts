@@ -1,7 +1,8 @@
 /**
  * Manages cluster membership. Every node tracks which of its peers are reachable. The controller also chooses the
- * voters of the metadata log, assigns replicas to nodes that have joined, moves replicas off nodes that are leaving, and
- * replaces dead nodes with empty ones at the same address. It keeps no state besides the metadata, so a new controller continues where the previous one stopped.
+ * voters of the metadata log, assigns replicas to nodes that have joined, moves replicas off nodes that are leaving,
+ * and replaces dead nodes with empty ones at the same address. It keeps no state besides the metadata, so a new
+ * controller continues where the previous one stopped.
  */
 import { Mutex } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
