@@ -592,8 +592,8 @@ export const LIMITS = {
   diskCheckMs: 250,
   /** A stalled leader waits this long before it transfers leadership, in case the other disks have stalled too. */
   stalledLeaderGraceMs: 500,
-  /** How long `/metrics` waits for values that need the disk or another node. It omits them afterward. */
-  metricsWaitMsMax: 2_000,
+  /** How long an HTTP response waits for compression, or for metrics that need the disk or another node. */
+  httpOptionalWorkMsMax: 2_000,
   /** Retry delay after a disk error prevented a replica from being created or opened. */
   replicaRetryMs: 2_000,
   /** How often a leader compares its partition's voters with the assigned replicas. */

@@ -297,6 +297,8 @@ export class BrokerNode {
     return announced !== null && announced.epoch > replica.epoch ? announced.node : null;
   }
 
+  readonly leaderOfReplica = ({ topic, partition }: Replica): NodeId | null => this.leaderOf(topic, partition);
+
   /**
    * Refreshes this node's metadata if any of the topics is unknown, because another node may have just created it.
    * Returns null if there is nothing to wait for: all the topics are known, or the broker is standalone.

@@ -254,7 +254,12 @@ async function toLeader(
 
 function toGroupCoordinator(node: BrokerNode, groupId: string, operation: OperationEntry, args: unknown[]): unknown {
   const name = `Group ${JSON.stringify(groupId.slice(0, 100))}`;
-  const pending = forward(node, { name, node: () => node.groups.coordinatorOf(groupId) }, operation, args);
+  const pending = forward(
+    node,
+    { name, node: () => node.groups.coordinatorOf(groupId, node.leaderOfReplica) },
+    operation,
+    args,
+  );
   return operation.kind === "cancelable" ? pending : pending.result;
 }
 

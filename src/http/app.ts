@@ -96,7 +96,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
       const buffered = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
         : response;
-      const sent = mayCompress(exchange) ? await compressResponse(exchange, buffered, options.compression) : buffered;
+      const sent = mayCompress(exchange) ? await compressResponse(exchange, buffered, options) : buffered;
       return withBackpressure(exchange, sent, memory);
     } catch (thrown) {
       const error = asSentinelError(thrown);

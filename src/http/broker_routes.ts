@@ -6,13 +6,13 @@ import { notReadyError, SHUTTING_DOWN } from "../broker/readiness.ts";
 import type { NodeMetrics } from "../metrics/node_metrics.ts";
 import { readGroupLags } from "../metrics/partition_metrics.ts";
 import { type Collector, COLLECTORS, type MetricsExtra, renderMetrics } from "../metrics/render_metrics.ts";
-import type { Clock } from "../platform/clock.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import type { NodeStatus } from "./http_options.ts";
 import { queryReader } from "./query.ts";
 import { metricsQuerySchema, noQuerySchema } from "./schemas.ts";
 import { topicPage } from "./topic_routes.ts";
+import { unlessLate } from "./unless_late.ts";
 
 const readNoQuery = queryReader(noQuerySchema);
 const readMetricsQuery = queryReader(metricsQuerySchema);
@@ -101,14 +101,6 @@ export async function getMetrics(app: HttpAppContext, exchange: Exchange): Promi
   exchange.body = text;
   const headers = { ...commonHeaders(exchange), "content-type": "text/plain; charset=utf-8" };
   return new Response(text, { status: 200, headers });
-}
-
-/** A scrape must succeed while the disk or another node hangs, because that is when the metrics are needed. */
-function unlessLate<Value>(work: Promise<Value>, clock: Clock): Promise<Value | undefined> {
-  return new Promise((resolve, reject) => {
-    const cancel = clock.after(LIMITS.metricsWaitMsMax, () => resolve(undefined));
-    void work.then(resolve, reject).then(cancel);
-  });
 }
 
 function nodeMetrics(node: NodeStatus, disk: NodeMetrics["disk"]): NodeMetrics {

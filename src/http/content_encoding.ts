@@ -1,7 +1,9 @@
 /** Compresses responses according to `Accept-Encoding`. Streams are never compressed. */
 import { encodeUtf8 } from "../bytes/utf8.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { Codec, Compression } from "../platform/compression.ts";
 import { asBody, type Exchange } from "./exchange.ts";
+import { unlessLate } from "./unless_late.ts";
 import { qualityOf } from "./media_types.ts";
 
 /** Smaller bodies fit into one or two packets even without compression. */
@@ -18,7 +20,7 @@ export function mayCompress(exchange: Exchange): boolean {
 export async function compressResponse(
   exchange: Exchange,
   response: Response,
-  compression: Compression,
+  { compression, clock }: { readonly compression: Compression; readonly clock: Clock },
 ): Promise<Response> {
   const { body, request } = exchange;
   if (body === null || response.status !== 200) return response;
@@ -29,7 +31,12 @@ export async function compressResponse(
   const codec = acceptedCodec(request.headers.get("accept-encoding"));
   if (codec === null) return response;
   const bytes = typeof body === "string" ? encodeUtf8(body)! : body;
-  const compressed = await compression.compress(codec, bytes, codec === "gzip" ? GZIP_LEVEL : undefined);
+  // Compression shares a thread pool with disk I/O, and a stalled disk can occupy every thread.
+  const compressed = await unlessLate(
+    compression.compress(codec, bytes, codec === "gzip" ? GZIP_LEVEL : undefined),
+    clock,
+  );
+  if (compressed === undefined) return response;
   headers.set("content-encoding", codec);
   // The bytes differ from those of the uncompressed response, so the ETag becomes weak (RFC 9110 §8.8.1).
   const etag = headers.get("etag");

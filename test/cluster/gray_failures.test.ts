@@ -107,3 +107,31 @@ test("an isolated controller becomes unready and fails fast, while the others st
   await world.ready(nodes[1]);
   await world.send(nodes[1], "orders", "three");
 });
+
+const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
+
+function commit(world: OperatorFixture, { broker }: OperatedNode, offset: number) {
+  const partitions = [{ topic: "orders", partition: 0, offset, leaderEpoch: -1, metadata: "" }];
+  return world.done(broker.routed.groups.commitOffsets("readers", NO_MEMBER, partitions));
+}
+
+test("a coordinator reloads its state when a commit that timed out is stored after all", async () => {
+  const { world, nodes, all } = await start();
+  equal((await commit(world, nodes[1], 0))[0]!.error, null);
+  for (const node of all) failAll(node, "write", "no_space");
+  ok((await commit(world, nodes[1], 1))[0]!.error !== null);
+  heal(all);
+  await world.pass(2_000);
+  const { offsets } = await world.done(nodes[1].broker.routed.groups.fetchOffsets("readers", null));
+  deepEqual(offsets.map(({ committed }) => committed?.offset), [1]);
+});
+
+test("group requests go around a broken link to the coordinator", async () => {
+  const { world, nodes, all, cut } = await start();
+  equal((await commit(world, nodes[1], 0))[0]!.error, null);
+  const coordinator = all[nodes[1].broker.groups.coordinatorOf("readers")! - 1]!;
+  const client = all.find((node) => node !== coordinator)!;
+  cut(client.name, coordinator.name);
+  await world.pass(5_000);
+  equal((await commit(world, client, 1))[0]!.error, null);
+});

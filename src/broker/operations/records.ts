@@ -69,7 +69,10 @@ export const RECORD_OPERATIONS = {
     route: async (node, args) => {
       const [topic, key] = args;
       await node.refreshIfUnknown([topic]);
-      const target = { name: "The idempotency key topic", node: () => node.idempotency.coordinatorOf(key) };
+      const target = {
+        name: "The idempotency key topic",
+        node: () => node.idempotency.coordinatorOf(key, node.leaderOfReplica),
+      };
       return await node.router.forward(target, RECORD_RPCS.produceIdempotent, args).result;
     },
     quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },

@@ -10,6 +10,7 @@ import type { Random } from "../../platform/random.ts";
 import { LeaseService, type LeaseServiceOptions } from "./lease/lease_service.ts";
 import type { LeasesApi } from "./lease/leases_api.ts";
 import type { TopicRegistry } from "../../partitions/topic_registry.ts";
+import type { LeaderLookup } from "../runtime/coordinator_runtime.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupStateMachine } from "./group_state_machine.ts";
@@ -101,8 +102,8 @@ export class GroupService implements GroupsApi {
     return typeof machine === "string" ? machine : null;
   }
 
-  coordinatorOf(groupId: string): NodeId | null {
-    return this.#coordinator.coordinatorOf(groupId);
+  coordinatorOf(groupId: string, leaderOf?: LeaderLookup): NodeId | null {
+    return this.#coordinator.coordinatorOf(groupId, leaderOf);
   }
 
   async whenLoaded(groupId: string): Promise<void> {

@@ -4,7 +4,11 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { InternalFormat } from "../../cluster/internal_batch.ts";
-import { CoordinatorRuntime, type CoordinatorRuntimeOptions } from "../runtime/coordinator_runtime.ts";
+import {
+  CoordinatorRuntime,
+  type CoordinatorRuntimeOptions,
+  type LeaderLookup,
+} from "../runtime/coordinator_runtime.ts";
 import { assertNotInternal, IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
 import type { IdempotentResult, ProduceOptions, ProducerRecord } from "../../partitions/types.ts";
 import { decodeIdempotencyRecord, encodeIdempotencyRecord, type IdempotencyRecord } from "./idempotency_records.ts";
@@ -47,8 +51,8 @@ export class IdempotencyCoordinator {
   }
 
   /** The node that coordinates the idempotency key, or null if unknown. */
-  coordinatorOf(key: string): NodeId | null {
-    return this.#runtime.coordinatorOf(key);
+  coordinatorOf(key: string, leaderOf?: LeaderLookup): NodeId | null {
+    return this.#runtime.coordinatorOf(key, leaderOf);
   }
 
   /** Fails with `not_coordinator` if another node coordinates the key. */

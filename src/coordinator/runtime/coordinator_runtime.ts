@@ -7,6 +7,10 @@ import type { NodeId } from "../../base/ids.ts";
 import type { TopicConfig } from "../../metadata/topic_config.ts";
 import type { TopicRegistry } from "../../partitions/topic_registry.ts";
 import { CoordinatorShard, type CoordinatorShardOptions, type CoordinatorStateMachine } from "./coordinator_shard.ts";
+import type { Replica } from "../../cluster/replica.ts";
+
+/** Finds a partition's leader. Forwarding passes one that also knows leaders which only a relay can reach. */
+export type LeaderLookup = (replica: Replica) => NodeId | null;
 
 export interface CoordinatorRuntimeOptions<R, M> extends Omit<CoordinatorShardOptions<R, M>, "replica"> {
   readonly topics: TopicRegistry;
@@ -69,8 +73,9 @@ export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
   }
 
   /** The node that coordinates a key, or null if unknown. */
-  coordinatorOf(key: string): NodeId | null {
-    return this.#shardOf(key)?.replica.leader ?? null;
+  coordinatorOf(key: string, leaderOf: LeaderLookup = ({ leader }) => leader): NodeId | null {
+    const replica = this.#shardOf(key)?.replica;
+    return replica === undefined ? null : leaderOf(replica);
   }
 
   *machines(): IterableIterator<M> {
