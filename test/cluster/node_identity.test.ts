@@ -37,6 +37,10 @@ for (const list of ["m1,m2,m3", "n2,n3,n1"]) {
     const disks = [nodes[1], nodes[2], nodes[3]].map((node) => world.crash(node));
     const moved = list.split(",").map((name, at) => world.launch(name, list, disks[at]));
     for (const node of moved) await world.ready(node);
+    const finding = list.includes("n1")
+      ? "another node runs there, so data directories may have been swapped"
+      : "but runs at m1";
+    assert.ok(moved[0]!.lines.join().includes(finding), moved[0]!.lines.join("\n"));
     await world.send(moved[0]!, "orders", "new");
     assert.deepEqual(await world.read(moved[2]!, "orders"), ["old", "new"]);
   });

@@ -5,7 +5,7 @@ import type { Broker } from "../../src/broker/broker.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import { produce } from "../broker/broker_fixture.ts";
 import type { FaultyDisk } from "../storage/faulty_disk.ts";
-import { deepTest } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { type OperatedNode, OperatorFixture, replicasOf } from "./operator_fixture.ts";
 
 const listOf = (count: number): string => Array.from({ length: count }, (_, at) => `n${at + 1}`).join();
@@ -134,4 +134,36 @@ test("a prepared node does not start, and is recovered only with its own report"
   await assert.rejects(world.recoverWith(one!, `${first}\n{}`), /Report 2 is invalid/);
   await assert.rejects(world.done(world.recover(one!)), /Add --survivors/);
   await assert.rejects(world.serve("n1", listOf(3), world.crash(one!)), /prepared for a recovery/);
+});
+
+deepTest("a recovery with several survivors can be repeated after a power loss at any point", async () => {
+  const setup = new OperatorFixture();
+  const nodes = await setup.bootstrap(listOf(4));
+  await createTopics(setup, nodes[1], { first: [1, 3, 4], second: [2, 3, 4], both: [1, 2, 3] });
+  const processes = [nodes[1], nodes[2]].map((node) => setup.process(node.name, setup.crash(node)));
+  const reports = `${await setup.prepare(processes[0]!)}\n${await setup.prepare(processes[1]!)}`;
+  const images = processes.map(({ disk }) => {
+    const taken: FaultyDisk[] = [];
+    disk.before = () => void taken.push(disk.crash("lost"));
+    return taken;
+  });
+  for (const process of processes) await setup.recoverWith(process, reports);
+  const steps = bySize(1, 8, 100);
+  for (let step = 0; step < steps; step++) {
+    const world = new OperatorFixture(step);
+    const started: OperatedNode[] = [];
+    for (const [at, taken] of images.entries()) {
+      const process = world.process(
+        `n${at + 1}`,
+        taken[Math.floor(taken.length * (step + 0.9) / steps)]!.crash("kill"),
+      );
+      await world.recoverWith(process, reports);
+      started.push(world.launch(process.name, listOf(2), world.crash(process)));
+    }
+    for (const node of started) await world.ready(node);
+    for (const topic of ["first", "second", "both"]) {
+      await world.send(started[0]!, topic, "new");
+      assert.deepEqual(await world.read(started[1]!, topic), ["old", "new"]);
+    }
+  }
 });

@@ -54,6 +54,8 @@ export class AddressMonitor {
   /** Call it once the local metadata is loaded, with the results of the probes at startup. */
   start(probed: readonly Probed[]): void {
     this.#apply(probed);
+    // The controller may register a new address before the first check.
+    if (!this.#isStopped && this.#options.me.isAddressVerified === true) this.#logReason();
     this.#schedule();
   }
 
@@ -84,11 +86,16 @@ export class AddressMonitor {
     if (!this.#isStopped) this.#cancel = this.#options.clock.after(LIMITS.addressCheckMs, () => void this.#check());
   }
 
-  async #check(): Promise<void> {
-    const { pool, me, listed, probe } = this.#options;
+  /** Returns `notReadyReason`, and logs it if it has changed. */
+  #logReason(): string | null {
     const reason = this.notReadyReason;
     if (reason !== null && reason !== this.#loggedReason) this.#options.log("warn", reason);
-    this.#loggedReason = reason;
+    return this.#loggedReason = reason;
+  }
+
+  async #check(): Promise<void> {
+    const { pool, me, listed, probe } = this.#options;
+    const reason = this.#logReason();
     const registered = pool.registeredAddress(me.nodeId);
     const addresses = reason !== null
       ? [registered!, ...listed.filter((address) => !isSameAddress(address, registered))]
@@ -123,6 +130,6 @@ export class AddressMonitor {
 function describeFinding(found: ProbeResult, me: Greeting): string {
   if ("error" in found) return found.error;
   if (found.runId === me.runId) return "no response";
-  if (found.founding?.clusterId !== me.clusterId || found.nodeId === undefined) return "another process runs there";
-  return `node ${found.nodeId} runs there, so data directories may have been swapped`;
+  if (found.founding?.clusterId !== me.clusterId) return "a process outside this cluster runs there";
+  return "another node runs there, so data directories may have been swapped";
 }
