@@ -208,8 +208,11 @@ class GroupMember implements CommitPolicy {
   #waiting: (() => void)[] | null = null;
   /** The assigned nodes; see `Replica.setMembers`. */
   #nodes: readonly NodeId[];
-  /** When the assignment last changed. A voter that has not replied since then may already be down. */
-  #assignedMs = -Infinity;
+  /**
+   * The first heartbeat round since the assignment changed. A voter that has not acknowledged it may have been lost
+   * before the change, even if an earlier reply arrives afterwards.
+   */
+  #assignedRound: { readonly epoch: Epoch; readonly round: number } | null = null;
   #observers: readonly NodeId[] = [];
   /** Leader only: replicas that receive the log but do not vote yet. */
   #learners: readonly ReplicaId[] = [];
@@ -327,7 +330,7 @@ class GroupMember implements CommitPolicy {
   }
 
   setMembers(nodes: readonly NodeId[], observers: readonly NodeId[] = []): void {
-    if (String(nodes) !== String(this.#nodes)) this.#assignedMs = this.#options.clock.monotonicMs();
+    if (String(nodes) !== String(this.#nodes)) this.#assignedRound = null;
     this.#observers = observers;
     this.#nodes = nodes;
   }
@@ -468,10 +471,15 @@ class GroupMember implements CommitPolicy {
     }
     const stateOf = (replica: ReplicaId): Progress | undefined =>
       group.followers.find((follower) => isSameReplica(follower.replica, replica));
-    const downBeforeMs = nowMs - LIMITS.raftElectionMs;
+    if (this.#assignedRound?.epoch !== group.epoch) {
+      this.#assignedRound = { epoch: group.epoch, round: group.confirmLeadership(nowMs) };
+    }
+    const isSilent = (replica: ReplicaId): boolean =>
+      (stateOf(replica)?.lastReplyMs ?? Infinity) <= nowMs - LIMITS.raftElectionMs;
+    const isUnconfirmed = (replica: ReplicaId): boolean =>
+      (stateOf(replica)?.round ?? Infinity) < this.#assignedRound!.round;
     // A voter is removed before its successor is added only if it is down, so wait until each has replied or timed out.
-    const isUndecided = voters.map((voter) => stateOf(voter)?.lastReplyMs ?? Infinity)
-      .some((replyMs) => replyMs > downBeforeMs && replyMs <= this.#assignedMs);
+    const isUndecided = voters.some((voter) => isUnconfirmed(voter) && !isSilent(voter));
     if (isUndecided && wanted.some((replica) => !isIn(voters, replica))) return;
     const next = nextVoterSet({
       me: this.#me,
@@ -480,8 +488,7 @@ class GroupMember implements CommitPolicy {
       hasCaughtUp: (replica) => stateOf(replica)?.hasCaughtUp ?? false,
       isDown: (replica) =>
         !isSameReplica(group.replacementOn(replica.node) ?? replica, replica) ||
-        stateOf(replica)?.hasReplied === false ||
-        (stateOf(replica)?.lastReplyMs ?? Infinity) <= Math.max(downBeforeMs, this.#assignedMs),
+        stateOf(replica)?.hasReplied === false || isSilent(replica) || isUnconfirmed(replica),
     });
     if (next === null) return;
     // A leader that is being removed transfers leadership first, so that every pending append gets a definite result.

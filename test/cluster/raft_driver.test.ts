@@ -129,6 +129,25 @@ test("RaftDriver removes no voter if the remaining quorum would need a voter tha
   assert.equal(replica.members!.voters.length, 3);
 });
 
+test("RaftDriver removes no voter on the strength of a reply that was sent before the reassignment", async () => {
+  const { replica, deliver, elect, pass, sent } = await replicaAmong([1, 2, 3]);
+  await elect();
+  const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  const reply = { kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets } as const;
+  await deliver(reply);
+  await acknowledged;
+  replica.setMembers([1, 2]);
+  await pass(100);
+  // Node 2 may have lost its disk while this reply was in flight. Nodes 1 and 2 would then never have a quorum again.
+  await deliver(reply);
+  await pass(600);
+  assert.equal(replica.members!.voters.length, 3);
+  await deliver({ ...reply, round: (sent.at(-1) as AppendEntries).round });
+  await pass(1_000);
+  assert.equal(replica.members!.voters.length, 2);
+});
+
 test("RaftDriver makes no membership change while the node's metadata may be stale", async () => {
   let isCurrent = false;
   const { replica, deliver, elect, pass } = await replicaAmong([1, 2], () => isCurrent);
