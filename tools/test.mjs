@@ -163,15 +163,32 @@ function clientsStep() {
   return { name: "clients", command: process.execPath, args: [join(ROOT, "test/clients/main.mjs")], count: countSuite };
 }
 
+/** The number of seeds of each simulation scenario, at the deep and at the release size. */
+const SIMULATION_SEEDS = {
+  "mixed": [25, 1000],
+  "replicas": [100, 2000],
+  "replicas-shrink": [3, 500],
+  "cluster": [12, 1000],
+  "cluster-access": [4, 300],
+  "cluster-members": [1, 500],
+  "cluster-replacements": [1, 500],
+  "cluster-observers": [1, 200],
+  "cluster-upgrade": [1, 200],
+  "cluster-gray": [1, 500],
+  "cluster-clocks": [1, 200],
+  "cluster-weeks": [1, 30],
+  "bucket": [2, 300],
+};
+
 /** Returns one step per simulation scenario. Each step checks that both runtimes produce the same trace. */
 function simulationSteps(size) {
-  const seeds = size === "release"
-    ? { mixed: 1000, replicas: 2000, cluster: 1000, "cluster-access": 300, bucket: 300 }
-    : { mixed: 25, replicas: 100, cluster: 12, "cluster-access": 4, bucket: 2 };
-  return Object.entries(seeds).map(([scenario, count]) => ({
-    ...scriptStep("simulate", "--runtime", "both", "--scenario", scenario, "--seeds", String(count), "--no-shrink"),
-    name: `simulate ${scenario}`,
-  }));
+  return Object.entries(SIMULATION_SEEDS).map(([scenario, [deep, release]]) => {
+    const seeds = String(size === "release" ? release : deep);
+    return {
+      ...scriptStep("simulate", "--runtime", "both", "--scenario", scenario, "--seeds", seeds, "--no-shrink"),
+      name: `simulate ${scenario}`,
+    };
+  });
 }
 
 /**

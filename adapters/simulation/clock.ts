@@ -14,6 +14,8 @@ export class SimulatedClock implements Clock {
   #isHalted = false;
   /** Wall-clock skew. It does not affect the monotonic clock. */
   wallOffsetMs = 0;
+  /** The number of timers that have neither fired nor been cancelled. */
+  pendingTimers = 0;
 
   constructor(scheduler: Scheduler, events: ProcessEventQueue | null = null) {
     this.#scheduler = scheduler;
@@ -30,9 +32,16 @@ export class SimulatedClock implements Clock {
 
   after(delayMs: number, run: () => void): Cancel {
     const delayUs = Math.min(DELAY_US_MAX, Math.max(0, Math.ceil(delayMs * 1_000)));
-    let isCancelled = false;
+    let isPending = true;
+    this.pendingTimers += 1;
+    const settle = (): void => {
+      if (isPending) this.pendingTimers -= 1;
+      isPending = false;
+    };
     const fire = (): void => {
-      if (!this.#isHalted && !isCancelled) run();
+      if (this.#isHalted || !isPending) return;
+      settle();
+      run();
     };
     const cancel = this.#scheduler.after(
       delayUs,
@@ -40,7 +49,7 @@ export class SimulatedClock implements Clock {
       () => this.#events === null ? fire() : this.#events.sleep(fire),
     );
     return () => {
-      isCancelled = true;
+      settle();
       cancel();
     };
   }

@@ -129,12 +129,14 @@ export class SimulatedConnection implements Connection {
   resume(from: string, to: string): void {
     if (this.#from !== from || this.#to !== to) return;
     for (; this.#overdue > 0; this.#overdue--) this.#scheduleArrival(this.#networks.delayUs(), 0);
+    if (this.#writer !== null) this.#send();
   }
 
   // -- Sending ------------------------------------------------------------------------------------------------------
 
   #send(): void {
     const { random, timing } = this.#networks;
+    if (this.#networks.isCongested(this.#from, this.#to)) return;
     while (this.#unsent.length > 0) {
       const slice = this.#unsent[0]!;
       const bytesMax = Math.min(slice.length, READ_BYTES_MAX);

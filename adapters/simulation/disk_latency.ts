@@ -21,11 +21,14 @@ export interface DiskTiming {
   readonly stallUs: number;
 }
 
+const READS: readonly DiskOperation[] = ["open", "list", "look at", "measure", "read", "close"];
+
 export class ScheduledLatency implements DiskLatency {
   readonly #scheduler: Scheduler;
   readonly #random: SimulatedRandom;
   /** May be changed at any time to simulate a disk that slows down. */
   timing: DiskTiming;
+  #stall: { readonly blocks: (operation: DiskOperation) => boolean; readonly blocked: (() => void)[] } | null = null;
 
   constructor(scheduler: Scheduler, random: SimulatedRandom, timing: DiskTiming) {
     this.#scheduler = scheduler;
@@ -33,7 +36,29 @@ export class ScheduledLatency implements DiskLatency {
     this.timing = timing;
   }
 
+  /**
+   * Makes operations hang without an error until `resume`: all of them, like a lost network volume, or only those that
+   * change something, like a frozen file system.
+   */
+  stall(scope: "all" | "changes"): void {
+    this.#stall ??= { blocks: (operation) => scope === "all" || !READS.includes(operation), blocked: [] };
+  }
+
+  get isStalled(): boolean {
+    return this.#stall !== null;
+  }
+
+  resume(): void {
+    const blocked = this.#stall?.blocked ?? [];
+    this.#stall = null;
+    for (const start of blocked) start();
+  }
+
   perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result> {
+    const stall = this.#stall;
+    if (stall?.blocks(operation)) {
+      return new Promise((resolve) => stall.blocked.push(() => resolve(this.perform(operation, bytes, effect))));
+    }
     // The effect happens at the start or the end, so the process can die either before it or before seeing its result.
     const isEarly = this.#random.chance(1, 2);
     return new Promise((resolve, reject) => {

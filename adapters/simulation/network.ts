@@ -33,6 +33,8 @@ export class SimulatedNetworks {
   readonly #hosts = new Map<string, SimulatedHost>();
   /** Blocked links, as `from>to`. */
   readonly #blocked = new Set<string>();
+  readonly #congested = new Set<string>();
+  readonly #firewalled = new Set<string>();
   readonly #connections = new Set<SimulatedConnection>();
   #nextPort = EPHEMERAL_PORT;
 
@@ -68,13 +70,26 @@ export class SimulatedNetworks {
     this.#blocked.add(`${from}>${to}`);
   }
 
+  /** Fills the socket buffers in one direction until `unblock`, so that writes do not complete and senders queue. */
+  congest(from: string, to: string): void {
+    this.#congested.add(`${from}>${to}`);
+  }
+
+  /** Until `unblock`, `from` cannot connect to `to`. Connections that `to` opens work in both directions. */
+  firewall(from: string, to: string): void {
+    this.#firewalled.add(`${from}>${to}`);
+    this.resetBetween(from, to);
+  }
+
   unblock(from: string, to: string): void {
-    if (!this.#blocked.delete(`${from}>${to}`)) return;
+    const link = `${from}>${to}`;
+    this.#firewalled.delete(link);
+    if (![this.#blocked.delete(link), this.#congested.delete(link)].includes(true)) return;
     for (const connection of [...this.#connections]) connection.resume(from, to);
   }
 
   unblockAll(): void {
-    for (const link of [...this.#blocked]) {
+    for (const link of [...this.#blocked, ...this.#congested, ...this.#firewalled]) {
       const [from = "", to = ""] = link.split(">");
       this.unblock(from, to);
     }
@@ -82,6 +97,10 @@ export class SimulatedNetworks {
 
   isBlocked(from: string, to: string): boolean {
     return this.#blocked.has(`${from}>${to}`);
+  }
+
+  isCongested(from: string, to: string): boolean {
+    return this.#congested.size > 0 && this.#congested.has(`${from}>${to}`);
   }
 
   /** Resets all connections between two hosts. Each side notices after its own delay. */
@@ -103,7 +122,8 @@ export class SimulatedNetworks {
       await this.#sleep(this.delayUs());
       throw new PlatformError("name_not_found", "connect to", subject);
     }
-    if (this.isBlocked(from.name, host.name) || this.isBlocked(host.name, from.name)) {
+    const isFirewalled = this.#firewalled.has(`${from.name}>${host.name}`);
+    if (isFirewalled || this.isBlocked(from.name, host.name) || this.isBlocked(host.name, from.name)) {
       await this.#sleep(CONNECT_US_MAX);
       throw new PlatformError("timed_out", "connect to", subject);
     }
@@ -169,6 +189,10 @@ export class SimulatedHost implements Network {
       if (this.events.isStopped) await new Promise<void>((resolve) => this.events.sleep(resolve));
       if (this.#isHalted) await new Promise<never>(() => {});
     }
+  }
+
+  get openConnections(): number {
+    return this.#connections.size;
   }
 
   acceptorOf(port: number): ((connection: Connection) => void) | undefined {

@@ -42,6 +42,14 @@ export class Scheduler {
   }
 
   /**
+   * Advances time without running anything, as if every host had been suspended. Overdue events then run in order, and
+   * a periodic timer fires once, so days pass at no cost.
+   */
+  skip(durationUs: number): void {
+    this.#nowUs += durationUs;
+  }
+
+  /**
    * Runs the next event, or returns false if there is none. The promises that it settles run at the end of the
    * macrotask.
    */
@@ -50,7 +58,7 @@ export class Scheduler {
       const event = this.#pop();
       if (event === undefined) return false;
       if (event.run === null) continue;
-      this.#nowUs = event.timeUs;
+      this.#nowUs = Math.max(this.#nowUs, event.timeUs);
       this.trace.record(event.timeUs, event.kind, event.payload);
       event.run();
       return true;

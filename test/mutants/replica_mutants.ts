@@ -83,6 +83,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     `return startCancelable(() => this.#handle(method, args)).result
       .catch(() => this.call(this.node % 3 + 1, method, args, 100).result);`,
   ]),
+  mutant("the status counts voters that are down or behind", "cluster-gray", [
+    "src/partitions/stop_safety.ts",
+    "if (toleratesFailure(nodes.length - missing.length, nodes.length)) continue;",
+    "if (toleratesFailure(nodes.length, nodes.length)) continue;",
+  ]),
   mutant("a vote is sent before it is persisted", "replicas", [
     DRIVER,
     "void this.#storeVote(vote, send);",

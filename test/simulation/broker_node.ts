@@ -83,6 +83,8 @@ export class BrokerNode {
     });
     this.process = process;
     process.disk.faults.onTriggered = (fault) => this.#onDiskFault(fault.operation);
+    // Below fsync durability, a broker may acknowledge records while a sync is running. It must stop once it knows that
+    // the sync has failed, which is later than the failure itself.
     process.disk.faults.onReported = ({ operation }, path) => {
       if (operation === "sync" && path.endsWith(".log")) this.failedSyncs.add(path.split("/").at(-2)!);
     };

@@ -13,12 +13,16 @@ export class LeaseModel {
   #granted = new Map<number, number>();
   /** The generation of the lease under which each record was acknowledged. */
   #acknowledged = new Map<number, number>();
-  /** Records for which a worker has sent an acknowledgement, whether or not the broker received it. */
+  /**
+   * Records for which a worker has sent an acknowledgement, whether or not the broker received it. A lost response hides
+   * which it was, and at-least-once delivery holds either way, because the worker has processed the record.
+   */
   #processed = new Set<number>();
   #generations = new Set<number>();
   /**
    * Offsets below this one may have been leased, lost and reused. The group then mistakes the new record for the old
-   * one.
+   * one. They are exempt from the checks because that is the documented cost of a durability below `fsync`. With `fsync`
+   * this stays 0.
    */
   #reusedBelow = 0;
 

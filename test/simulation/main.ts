@@ -124,6 +124,7 @@ async function main(options: Options): Promise<number> {
   if (options.showsProbes) console.log(`${events} events, ${Math.round(events / seconds)} per second`);
   console.log(
     `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds per CPU second, ` +
+      `${(seconds / done).toFixed(2)} CPU seconds per seed, ` +
       `${violations} violations, trace ${hash}`,
   );
   return violations === 0 ? 0 : 1;

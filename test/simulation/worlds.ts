@@ -3,6 +3,7 @@ import { TIERED_STORAGE_PROBES, TieredStorageWorld } from "./tiered_storage/tier
 import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
 import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
 import { ClusterWorld } from "./cluster/cluster_world.ts";
+import { WeeksWorld } from "./cluster/weeks_world.ts";
 import { PROBES } from "./probes.ts";
 import { REPLICAS_SCENARIOS } from "./replicas/replicas_swarm.ts";
 import { REPLICAS_PROBES, ReplicasWorld } from "./replicas/replicas_world.ts";
@@ -28,6 +29,7 @@ export const WORLDS: readonly WorldKind[] = [
     probes: REPLICAS_PROBES,
   },
   { about: "a full cluster", Run: ClusterWorld, scenarios: Object.keys(CLUSTER_SCENARIOS), probes: CLUSTER_PROBES },
+  { about: "a cluster that runs for weeks", Run: WeeksWorld, scenarios: ["cluster-weeks"], probes: [] },
   {
     about: "a cluster with tiered storage",
     Run: TieredStorageWorld,

@@ -122,7 +122,8 @@ export class LeaderSearch {
   }
 
   get host(): NodeHost {
-    return this.#hosts[this.#at]!;
+    // Hosts can join and leave at any time.
+    return this.#hosts[this.#at % this.#hosts.length]!;
   }
 
   next(): void {

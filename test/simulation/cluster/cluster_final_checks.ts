@@ -58,6 +58,7 @@ export async function finishCluster(
     "the nodes' metadata does not converge",
     () => new Set(world.hosts.map(({ broker }) => broker!.metadataOffset)).size === 1,
   );
+  await agreeOnLeaders(world);
   await compareLogs(world);
   const client = new ClusterClient(world, "finale");
   await readEverything(world, client, 1);
@@ -82,13 +83,13 @@ async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<vo
   await world.eventually(() => `${host.name} is not repaired: ${JSON.stringify(problems)}`, async () => {
     const { broker } = host;
     if (broker?.isReady !== true) return false;
-    const logs = [...host.logs.values()];
+    const { logs } = host;
     for (const log of logs) await readAll(log).catch(() => {});
     const { scrubPasses } = broker.counters;
     await world.eventually("the scrubber does not run", () => broker.counters.scrubPasses >= scrubPasses + 2);
     const { troubles } = await broker.placement.status();
     problems = troubles;
-    return troubles.length === 0 && logs.every((log) => [...host.logs.values()].includes(log));
+    return troubles.length === 0 && logs.every((log) => host.logs.includes(log));
   });
   const quarantined = host.volume.filePaths().filter((path) => path.includes("-stray/"));
   const has = (name: string): boolean => quarantined.some((path) => path.startsWith(`${DATA_PATH}/${name}`));
@@ -97,11 +98,23 @@ async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<vo
   world.probes.sometimes("a corrupt LSM store was replaced", has(`${LSM_DIRECTORY}.`));
 }
 
+/** A leader announcement that was lost must be repeated, or a node sends its clients to the wrong leader forever. */
+async function agreeOnLeaders(world: ClusterWorld): Promise<void> {
+  for (const { name } of world.topics) {
+    const views = () =>
+      world.hosts.map(({ broker }) => broker!.describeTopic(name)!.partitions.map(({ leader }) => leader).join());
+    await world.eventually(
+      () => `the nodes disagree about the leaders of ${name}: ${views().join(" or ")}`,
+      () => new Set(views()).size === 1,
+    );
+  }
+}
+
 async function compareLogs({ hosts }: ClusterWorld): Promise<void> {
-  for (const group of new Set(hosts.flatMap(({ logs }) => [...logs.keys()]))) {
-    const open = hosts.filter(({ logs }) => logs.get(group)?.failure === null);
+  for (const group of new Set(hosts.flatMap(({ replicas }) => [...replicas.keys()]))) {
+    const open = hosts.filter(({ replicas }) => replicas.get(group)?.log.failure === null);
     try {
-      await assertEqualLogs(group, new Map(open.map(({ name, logs }) => [name, logs.get(group)!])));
+      await assertEqualLogs(group, new Map(open.map(({ name, replicas }) => [name, replicas.get(group)!.log])));
     } catch (thrown) {
       // A replica may be removed or trimmed while it is read.
       if (!(thrown instanceof SentinelError) || isCorruption(thrown)) throw thrown;
@@ -109,9 +122,12 @@ async function compareLogs({ hosts }: ClusterWorld): Promise<void> {
   }
 }
 
-/** Reads every partition that has at least `replicasMin` replicas. */
-async function readEverything(world: ClusterWorld, client: ClusterClient, replicasMin: number): Promise<void> {
-  const broker = world.hosts.find(({ broker }) => broker !== null)!.broker!;
+/**
+ * Reads every partition that has at least `replicasMin` replicas. Fewer than three replicas promise nothing while a node
+ * is down, so those partitions are read only while all nodes are up.
+ */
+export async function readEverything(world: ClusterWorld, client: ClusterClient, replicasMin: number): Promise<void> {
+  const broker = world.hosts.find((host) => host.broker !== null && !world.abandoned.has(host))!.broker!;
   for (const { partitions } of world.topics) {
     for (const partition of partitions) {
       // A reassignment that was requested much earlier may start only now.

@@ -1,10 +1,15 @@
 import { CORRUPTION_PROBES } from "../hosts/corruption.ts";
 import { HOST_PROBES } from "../hosts/host_faults.ts";
+import { GRAY_FAULTS } from "./cluster_faults.ts";
+import { MEMBERSHIP_CHANGES, UPGRADE } from "./operator.ts";
 
 /** Probes that must fire at least once in a batch of cluster runs. See `probes.ts`. */
 export const CLUSTER_PROBES = [
   ...HOST_PROBES,
   ...CORRUPTION_PROBES,
+  ...Object.keys(GRAY_FAULTS),
+  ...MEMBERSHIP_CHANGES,
+  UPGRADE,
   "a corrupt metadata log was rebuilt",
   "a corrupt LSM store was replaced",
   "a record was acknowledged",
@@ -20,4 +25,10 @@ export const CLUSTER_PROBES = [
   "a request with an idempotency key succeeded",
   "a reassignment started",
   "two nodes had equal metadata",
+  "the status was safe",
+  "the status was not safe",
+  "the metadata voters changed",
+  "a node was an observer",
+  "a replacement became ready",
+  "a majority made progress despite a permanent failure",
 ];

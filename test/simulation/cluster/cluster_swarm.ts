@@ -3,7 +3,8 @@ import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
-import { CLUSTER_FAULTS } from "./cluster_faults.ts";
+import { CLUSTER_FAULTS, FULL_QUEUE, GRAY_FAULTS, WRONG_CLOCK } from "./cluster_faults.ts";
+import { EMPTY_DISK, MEMBERSHIP_CHANGES, UPGRADE } from "./operator.ts";
 
 export interface ClusterConfiguration extends HostsConfiguration {
   readonly nodes: number;
@@ -27,6 +28,10 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly groupMembers: number;
   /** Whether users are granted access that is later revoked. */
   readonly hasUsers?: boolean;
+  /** What the operator does while faults are active. See `operator.ts`. */
+  readonly operations: readonly string[];
+  /** Whether the run ends with a failure that never heals. See `permanent_failure.ts`. */
+  readonly hasPermanentFailure: boolean;
 }
 
 /** The settings that each named scenario overrides. `cluster` overrides none. */
@@ -37,6 +42,19 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   "cluster-corruption": {
     faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "isolation", "cluster power loss"],
     faultEveryMs: 500,
+  },
+  "cluster-members": { operations: MEMBERSHIP_CHANGES, durationMs: 20_000, thinkMs: 250 },
+  "cluster-replacements": { operations: [EMPTY_DISK], durationMs: 20_000, thinkMs: 250 },
+  "cluster-observers": { operations: MEMBERSHIP_CHANGES, thinkMs: 250, hasPermanentFailure: true },
+  "cluster-upgrade": { operations: [UPGRADE, ...MEMBERSHIP_CHANGES], thinkMs: 250 },
+  "cluster-gray": {
+    faults: [...Object.keys(GRAY_FAULTS), FULL_QUEUE, "one-way partition", "bridge", "kill"],
+    hasPermanentFailure: true,
+  },
+  "cluster-clocks": {
+    faults: [WRONG_CLOCK, WRONG_CLOCK, "clock jump", "kill", "isolation", "cluster power loss"],
+    faultEveryMs: 700,
+    segmentBytes: 4_000,
   },
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
   "cluster-calm": { faults: [] },
@@ -50,10 +68,37 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   },
 };
 
+/** See `weeks_world.ts`, which has its own workload. */
+const WEEKS: Partial<ClusterConfiguration> = {
+  faults: [],
+  topics: 1,
+  groups: 0,
+  groupMembers: 0,
+  diskTiming: { cachedUs: 5, syncUs: 200, stallOneIn: 1, stallUs: 0 },
+};
+
+/** The initial numbers of nodes, for the scenarios that do not always start with three. */
+const NODE_COUNTS: Readonly<Record<string, readonly number[]>> = {
+  "cluster-observers": [4, 6, 7],
+  "cluster-upgrade": [3, 3, 4, 6],
+  "cluster-gray": [3, 3, 4, 5],
+};
+
+/** Adds gray failures, membership changes and permanent failures to some runs of the default scenario. */
+function withOperations(drawn: ClusterConfiguration, random: SimulatedRandom): ClusterConfiguration {
+  const hasOperator = random.chance(1, 4);
+  return {
+    ...drawn,
+    faults: [...drawn.faults, ...Object.keys(GRAY_FAULTS).filter(() => random.chance(1, 3))],
+    operations: [UPGRADE, ...MEMBERSHIP_CHANGES].filter(() => random.chance(1, 2) && hasOperator),
+    hasPermanentFailure: random.chance(1, 3),
+  };
+}
+
 export function drawCluster(random: SimulatedRandom, scenario: string): ClusterConfiguration {
   const thinkMs = random.pick([40, 100, 250]);
   const drawn: ClusterConfiguration = {
-    nodes: 3,
+    nodes: random.stream("nodes").pick(NODE_COUNTS[scenario] ?? [3]),
     // Busier runs are shorter, so that all runs cost about the same.
     durationMs: 8_000 + 50 * thinkMs,
     clients: random.between(1, 3),
@@ -68,8 +113,17 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     deleteOneIn: random.pick([0, 2, 4]),
     groups: random.pick([0, 1]),
     groupMembers: random.pick([0, 2]),
+    operations: [],
+    hasPermanentFailure: false,
   };
+  if (scenario === "cluster-weeks") return { ...drawn, ...WEEKS };
   // No corruption with tiered storage, because its last phase restores a new cluster from empty disks.
   const corruption = scenario === "bucket" ? [] : drawCorruption(random);
-  return { ...drawn, faults: [...drawn.faults, ...corruption], ...CLUSTER_SCENARIOS[scenario] };
+  const faulty = { ...drawn, faults: [...drawn.faults, ...corruption] };
+  const configuration = scenario === "cluster"
+    ? withOperations(faulty, random.stream("operations"))
+    : { ...faulty, ...CLUSTER_SCENARIOS[scenario] };
+  // A corrupt replica and a lost disk together can be a majority.
+  const faults = configuration.faults.filter((fault) => fault !== CORRUPTION || configuration.operations.length === 0);
+  return { ...configuration, faults };
 }

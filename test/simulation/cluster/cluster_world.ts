@@ -1,5 +1,7 @@
 /** The cluster world: several hosts, each with its own disk and one node, and clients that know all nodes. */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
@@ -9,6 +11,12 @@ import { type ClusterConfiguration, drawCluster } from "./cluster_swarm.ts";
 import { MetadataConvergence } from "./checkers/metadata_convergence.ts";
 import { Membership } from "./checkers/membership.ts";
 import { ReplicaLifecycle } from "./checkers/replica_lifecycle.ts";
+import { HonestStatus } from "./checkers/honest_status.ts";
+import { ReadyReplacements } from "./checkers/ready_replacements.ts";
+import { VoterTolerance } from "./checkers/voter_tolerance.ts";
+import { FULL_QUEUE, WRONG_CLOCK } from "./cluster_faults.ts";
+import { GroundTruth } from "./ground_truth.ts";
+import { MEMBERSHIP_CHANGES } from "./operator.ts";
 import { NodeHost } from "./node_host.ts";
 import type { ClusterObservation } from "./cluster_observation.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
@@ -18,19 +26,29 @@ import type { TopicHistory } from "./history.ts";
 
 const CHECKERS = [oneRecordPerOffset, nothingMissing] as const;
 
-/** How often the metadata of the nodes is compared. */
+/** How often the state of the nodes is inspected. */
 const CHECK_INTERVAL_US = 100_000;
 
 export class ClusterWorld extends HostsRun {
   readonly configuration: ClusterConfiguration;
   readonly probes = new Probes(CLUSTER_PROBES);
-  readonly hosts: readonly NodeHost[];
+  /** The hosts that have not been retired. */
+  readonly hosts: NodeHost[];
   /** The topics that clients currently use. */
   readonly topics: TopicHistory[] = [];
   /** Config entries applied to every topic. */
   readonly topicConfig: Readonly<Record<string, string>> = {};
   /** The host whose files are corrupted in this run. */
   victim: NodeHost | null = null;
+  /** The host whose clock is wrong by days in this run. */
+  clockVictim: NodeHost | null = null;
+  /** By partition name: the fewest replicas that any injected reassignment has requested. */
+  readonly reassigned = new Map<string, number>();
+  readonly truth: GroundTruth = new GroundTruth(this);
+  readonly honestStatus = new HonestStatus();
+  readonly readyReplacements = new ReadyReplacements();
+  readonly #voterTolerance = new VoterTolerance();
+  readonly #restores: (() => void)[] = [];
   replicaLifecycle = new ReplicaLifecycle();
   membership = new Membership();
   readonly #convergence = new MetadataConvergence();
@@ -43,6 +61,40 @@ export class ClusterWorld extends HostsRun {
     this.configuration = configuration;
     const names = Array.from({ length: configuration.nodes }, (_, at) => `n${at + 1}`);
     this.hosts = names.map((name) => new NodeHost(this, name, names));
+    const limits = random.stream("limits");
+    if (this.hasFault(FULL_QUEUE)) this.lower(LIMITS, { peerUnsentBytesMax: limits.pick([300, 4_000]) });
+    if (this.changesMembers) this.lower(LIMITS, { metadataRecordsBeforeSnapshot: limits.pick([5, 2_000]) });
+  }
+
+  /**
+   * Lowers limits that have no setting until the run ends, so that a short run reaches them. This is safe because runs
+   * never overlap within a process.
+   */
+  protected lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
+    const real = { ...limits };
+    this.#restores.unshift(() => void Object.assign(limits, real));
+    Object.assign(limits, lowered);
+  }
+
+  override end(): void {
+    super.end();
+    for (const restore of this.#restores) restore();
+  }
+
+  override get faults(): readonly string[] {
+    return [...super.faults, ...this.configuration.operations];
+  }
+
+  get changesMembers(): boolean {
+    return MEMBERSHIP_CHANGES.some((change) => this.hasFault(change));
+  }
+
+  /** Settings of every node, in addition to those in `NodeHost`. */
+  get settings(): Partial<Settings> {
+    return {
+      replaceNodeAfterMs: this.random.stream("replacement").pick([1_000, 5_000]),
+      ...this.hasFault(WRONG_CLOCK) && { retentionCheckMs: 500 },
+    };
   }
 
   async run(): Promise<void> {
@@ -67,6 +119,25 @@ export class ClusterWorld extends HostsRun {
       const isEqual = this.#convergence.observe(name, broker.metadataOffset, topicsOf(broker));
       probes.sometimes("two nodes had equal metadata", isEqual);
     }
+    this.checkGroups();
+  }
+
+  /** Passes the true state of all Raft groups to the checkers. */
+  checkGroups(): void {
+    const groups = this.truth.groups();
+    this.honestStatus.observe(this.nowMs, groups);
+    const metadata = groups.find(({ isMetadata }) => isMetadata);
+    if (metadata !== undefined) {
+      const staying = this.hosts.filter(({ isLeaving }) => !isLeaving).length;
+      const isChanged = this.#voterTolerance.observe(metadata.voters.map(({ node }) => node), this.truth.lost, staying);
+      this.probes.sometimes("the metadata voters changed", isChanged);
+      this.probes.sometimes("a node was an observer", this.isEnding && metadata.voters.length < staying);
+    }
+    for (const { name, nodeId, broker } of this.hosts) {
+      if (!this.readyReplacements.isPending(name) || broker?.isReady !== true) continue;
+      this.readyReplacements.becameReady(name, nodeId!, groups, this.reassigned);
+      this.probes.sometimes("a replacement became ready");
+    }
   }
 
   /** Returns the topic id that each running node has for this name, or null for a node that has no such topic. */
@@ -76,6 +147,14 @@ export class ClusterWorld extends HostsRun {
 
   isKnownToMajority(topic: string, topicId: string | null): boolean {
     return 2 * this.idsOf(topic).filter((id) => id === topicId).length > this.hosts.length;
+  }
+
+  /** Whether at most one node may still have an earlier topic with this name. */
+  isKnownToAllButOne(topic: string, topicId: string): boolean {
+    const unaware = this.hosts.filter(({ nodeId, broker }) =>
+      nodeId !== null && broker?.describeTopic(topic)?.topicId !== topicId
+    );
+    return unaware.length <= 1;
   }
 
   observe(observation: ClusterObservation): void {

@@ -58,7 +58,6 @@ export class GroupCommitter {
       ({ groups }) => groups.commitOffsets(checker.group, NO_MEMBER, [commit]),
       ([outcome], node) => {
         if (outcome!.error !== null) return outcome!.error;
-        checker.inFlight.delete(offset);
         checker.observe(node, offset, 0);
         this.#client.world.probes.sometimes("a group offset was committed");
         return null;

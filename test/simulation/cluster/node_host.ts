@@ -1,8 +1,13 @@
 /** A simulated host that runs a complete cluster node. */
 import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
+import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
+import { FEATURE_LEVEL_MAX } from "../../../src/base/feature_level.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
+import type { ClusterMember, ReplicatedPartition } from "../../../src/cluster/cluster_member.ts";
+import type { CommitPolicy } from "../../../src/cluster/commit_policy.ts";
 import { joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { CORRUPTION } from "../hosts/corruption.ts";
@@ -17,11 +22,28 @@ const BINARY_PORT = 9092;
 /** Frequent scrubs, and a memtable so small that the LSM store has tables. */
 const WITH_CORRUPTION = { scrubCheckMs: 1_000, scrubPeriodMs: 3_000, lsmMemtableBytes: 16_384 };
 
+/** A replica as the simulator sees it, regardless of what its node reports. */
+export interface HostedReplica {
+  readonly group: string;
+  readonly place: ReplicatedPartition;
+  readonly log: PartitionLog;
+  readonly policy: CommitPolicy;
+  readonly isClosed: boolean;
+}
+
 export class NodeHost extends Host<Broker> {
   /** The hosts listed in the node's `--cluster` option. */
   list: readonly string[];
-  /** The replicated logs that the latest process has opened, by Raft group. */
-  readonly logs = new Map<string, PartitionLog>();
+  /** The replicas that the latest process has opened, by Raft group. */
+  readonly replicas = new Map<string, HostedReplica>();
+  member: ClusterMember | null = null;
+  /** Null until the node on the current disk has joined the cluster. */
+  nodeId: NodeId | null = null;
+  /** The `--feature-level-max` of the next startup. */
+  featureLevelMax = FEATURE_LEVEL_MAX;
+  /** Set once the operator has asked the cluster to remove this node. */
+  isLeaving = false;
+  #isRetired = false;
   readonly #world: ClusterWorld;
   #knownOffset = 0;
 
@@ -29,6 +51,31 @@ export class NodeHost extends Host<Broker> {
     super(world, name);
     this.#world = world;
     this.list = list;
+  }
+
+  override start(): void {
+    if (!this.#isRetired) super.start();
+  }
+
+  /** Kills the process and replaces the disk with an empty one. */
+  loseDisk(): void {
+    this.kill();
+    this.volume = new Volume();
+    this.replicas.clear();
+    this.member = this.nodeId = null;
+    this.#world.membership.lostDisk(this.name);
+  }
+
+  /** Shuts the host down permanently. */
+  retire(): void {
+    if (this.#isRetired) return;
+    this.#isRetired = true;
+    this.loseDisk();
+    this.#world.hosts.splice(this.#world.hosts.indexOf(this), 1);
+  }
+
+  get logs(): PartitionLog[] {
+    return [...this.replicas.values()].map(({ log }) => log);
   }
 
   get broker(): Broker | null {
@@ -62,12 +109,18 @@ export class NodeHost extends Host<Broker> {
       groupMinSessionTimeoutMs: SESSION_MS,
       ...world.hasFault(CORRUPTION) ? WITH_CORRUPTION : { scrubBytesPerSecond: 0 },
       storageEngine: world.configuration.engine,
+      featureLevelMax: this.featureLevelMax,
+      ...world.settings,
     });
-    const cluster = await joinCluster(process.platform, settings, { log: () => {} });
+    const cluster = await joinCluster(process.platform, settings, {
+      log: () => {},
+      onRemoved: (reason) => this.#onRemoved(reason),
+    });
     const { clusterId, nodeId } = cluster.directory;
     world.membership.observe(this.name, clusterId, nodeId);
-    this.logs.clear();
-    watchedNodes.set(cluster.peers, { world, logs: this.logs });
+    this.nodeId = nodeId;
+    this.replicas.clear();
+    watchedNodes.set(cluster.peers, { world, host: this });
     // The broker only checks whether a secret file is configured. It does not read the file.
     const secret = world.configuration.hasUsers ? { secretFile: "secret" } : {};
     const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
@@ -82,6 +135,10 @@ export class NodeHost extends Host<Broker> {
     }
     broker.setEndpoints({ id: nodeId, host: this.name, port: BINARY_PORT, http: null });
     return broker;
+  }
+
+  #onRemoved(reason: string): void {
+    if (!this.isLeaving) this.#world.violate("I53", `${this.name} was removed although nobody asked: ${reason}`);
   }
 
   #onError(error: SentinelError): void {

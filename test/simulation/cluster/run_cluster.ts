@@ -3,11 +3,14 @@ import { runNemesis } from "../hosts/host_faults.ts";
 import { RevokedUsers } from "./revoked_users.ts";
 import { ClusterActor } from "./cluster_actor.ts";
 import { finishCluster } from "./cluster_final_checks.ts";
-import { CLUSTER_CORRUPTION, CLUSTER_FAULTS } from "./cluster_faults.ts";
+import { CLUSTER_CORRUPTION, CLUSTER_FAULTS, GRAY_FAULTS } from "./cluster_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { GroupCommitter } from "./group_committer.ts";
 import { GroupMembers } from "./group_members.ts";
 import { produceWithIdempotencyKeys } from "./idempotency_key_caller.ts";
+import { Operator } from "./operator.ts";
+import { survivePermanentFailure } from "./permanent_failure.ts";
+import { StatusPoller } from "./status_poller.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 export async function runCluster(world: ClusterWorld): Promise<void> {
@@ -15,12 +18,13 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   const admin = new TopicAdmin(world);
   const actors = Array.from({ length: clients }, (_, at) => new ClusterActor(world, `client${at}`));
   const committers = Array.from({ length: groups }, (_, at) => new GroupCommitter(world, `group${at}`));
-  const nemesis = (): Promise<void> => runNemesis(world, { ...CLUSTER_FAULTS, ...CLUSTER_CORRUPTION });
-  for (const host of world.hosts) host.start();
+  const nemesis = (): Promise<void> => runNemesis(world, { ...CLUSTER_FAULTS, ...GRAY_FAULTS, ...CLUSTER_CORRUPTION });
+  const [operator, poller] = [new Operator(world), new StatusPoller(world)];
+  operator.startNodes();
   if (hasEarlyFaults) world.spawn(nemesis);
   await admin.createInitialTopics();
   if (!hasEarlyFaults) world.spawn(nemesis);
-  for (const actor of [...actors, ...committers, admin]) world.spawn(() => actor.run());
+  for (const actor of [...actors, ...committers, admin, operator, poller]) world.spawn(() => actor.run());
   const members = new GroupMembers(world);
   for (let at = 0; at < groupMembers; at += 1) world.spawn(() => members.run(`member${at}`));
   if (deleteOneIn === 0) world.spawn(() => produceWithIdempotencyKeys(world, world.topics[0]!.partitions[0]!));
@@ -31,4 +35,5 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   }
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
+  if (world.configuration.hasPermanentFailure) await survivePermanentFailure(world, admin, committers);
 }

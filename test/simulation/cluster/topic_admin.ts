@@ -50,6 +50,11 @@ export class TopicAdmin {
     }
   }
 
+  /** Creates one more topic, after faults have ended. */
+  addTopic(): Promise<void> {
+    return this.#add(this.#newName());
+  }
+
   #newName(): string {
     return `topic.${this.#lastNumber++}`;
   }
@@ -69,17 +74,20 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a topic and returns its id once a majority of nodes knows it. From then on, no earlier topic with the same
-   * name can accept records.
+   * Creates a topic and returns its id once enough nodes know it that no earlier topic with the same name has a quorum
+   * to accept records.
    */
   async #create(name: string, partitions: number): Promise<string> {
     const { world } = this.#client;
     const config = { "segment.bytes": String(world.configuration.segmentBytes), ...world.topicConfig };
     let topicId: string | undefined;
+    const isRecreated = this.#former.some((former) => former.name === name);
+    const isKnown = (id: string) =>
+      world.isKnownToMajority(name, id) && (!isRecreated || world.isKnownToAllButOne(name, id));
     await this.#change(`${name} cannot be created`, async (broker) => {
       await ignoreError("topic_exists", broker.createTopic(name, { partitions, config }));
       topicId = broker.describeTopic(name)?.topicId;
-    }, () => topicId !== undefined && !this.#ids.has(topicId) && world.isKnownToMajority(name, topicId));
+    }, () => topicId !== undefined && !this.#ids.has(topicId) && isKnown(topicId));
     this.#ids.add(topicId!);
     return topicId!;
   }

@@ -1,29 +1,31 @@
 /**
- * Reports the replicas of cluster nodes to `ReplicaLifecycle`. The broker has no hook for this, so `ClusterMember.join`
+ * Reports the replicas of cluster nodes to their hosts and to `ReplicaLifecycle`. The broker has no hook for this, so `ClusterMember.join`
  * is wrapped.
  */
 import { partitionName } from "../../../src/base/ids.ts";
 import { ClusterMember } from "../../../src/cluster/cluster_member.ts";
 import type { Peers } from "../../../src/cluster/peers.ts";
 import { LocalReplica } from "../../../src/cluster/local_replica.ts";
-import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import type { NodeHost } from "./node_host.ts";
 
 /** The watched nodes, keyed by their `Peers`. */
 export const watchedNodes = new WeakMap<
   Peers,
-  { readonly world: ClusterWorld; readonly logs: Map<string, PartitionLog> }
+  { readonly world: ClusterWorld; readonly host: NodeHost }
 >();
 
 const { join } = ClusterMember.prototype;
-ClusterMember.prototype.join = function (place, log, began) {
-  const policy = join.call(this, place, log, began);
+ClusterMember.prototype.join = function (place, log, ...rest) {
+  const policy = join.call(this, place, log, ...rest);
   const watched = watchedNodes.get(this.peers);
   if (policy === null || watched === undefined) return policy;
-  const { world, logs } = watched;
+  const { world, host } = watched;
   const [{ node }, { replicaLifecycle }] = [this, world];
   const group = partitionName(place.topicId, place.partition);
-  logs.set(group, log);
+  const state = { group, place, log, policy, isClosed: false };
+  host.replicas.set(group, state);
+  host.member = this;
   const first = { voters: policy.members!.voters, endOffset: 0 };
   const getState = () => {
     const { endOffset, committedOffset, durableOffset, epochs } = log;
@@ -39,6 +41,7 @@ ClusterMember.prototype.join = function (place, log, began) {
     await null;
     const replica = log.owner as LocalReplica;
     replica.close = (reason) => {
+      state.isClosed = true;
       const isRemoved = reason.code === "not_leader" && world.topics.some(({ topicId }) => topicId === place.topicId);
       if (isRemoved) {
         world.probes.sometimes("a replica was removed after a reassignment");

@@ -128,9 +128,18 @@ export function linksOf({ world, host }: Pick<Injection, "world" | "host">): Lin
   return world.hosts.filter((other) => other !== host).map(({ name }) => [[host.name, name], [name, host.name]]);
 }
 
-async function blockLinks({ world, random }: Injection, links: readonly Link[]): Promise<void> {
-  for (const link of links) world.networks.block(...link);
-  const endMs = world.nowMs + random.skewed(1_500, 20_000);
-  while (!world.isEnding && world.nowMs < endMs) await world.sleep(100);
+export async function blockLinks(
+  { world, random }: Injection,
+  links: readonly Link[],
+  how: "block" | "congest" | "firewall" = "block",
+): Promise<void> {
+  for (const link of links) world.networks[how](...link);
+  await holdFault(world, random.skewed(1_500, 20_000));
   for (const link of links) world.networks.unblock(...link);
+}
+
+/** Waits for `durationMs`, or until faults end. */
+export async function holdFault(world: HostsRun, durationMs: number): Promise<void> {
+  const endMs = world.nowMs + durationMs;
+  while (!world.isEnding && world.nowMs < endMs) await world.sleep(100);
 }

@@ -40,6 +40,10 @@ export function drawHosts(random: SimulatedRandom, ownFaults: readonly string[])
 export abstract class HostsRun extends SimulatedRun {
   abstract readonly configuration: HostsConfiguration;
   abstract readonly hosts: readonly Host<unknown>[];
+  /** Why the system should be making progress, for the messages of `eventually`. */
+  situation = "all faults are healed";
+  /** Hosts with a failure that never heals. Nobody restarts them. */
+  readonly abandoned = new Set<Host<unknown>>();
 
   get faults(): readonly string[] {
     return this.configuration.faults;
@@ -57,6 +61,7 @@ export abstract class HostsRun extends SimulatedRun {
       host.process?.events.resume();
       host.process?.disk.faults.clear();
       host.setFreeSpace(Infinity);
+      host.latency.resume();
       host.latency.timing = { ...this.configuration.diskTiming, stallUs: 0 };
     }
   }
@@ -72,7 +77,7 @@ export abstract class HostsRun extends SimulatedRun {
    * Restarts the hosts that had a disk error, because a log rejects writes after a failed sync until its node restarts.
    */
   restartFailed(): void {
-    for (const host of this.hosts.filter(({ needsRestart }) => needsRestart)) {
+    for (const host of this.hosts.filter((host) => host.needsRestart && !this.abandoned.has(host))) {
       host.kill();
       host.start();
     }
@@ -83,7 +88,7 @@ export abstract class HostsRun extends SimulatedRun {
     const endMs = this.nowMs + RECOVERY_MS_MAX;
     while (!await condition()) {
       if (this.nowMs > endMs) {
-        throw new Violation("I52", `all faults are healed, but ${typeof detail === "string" ? detail : detail()}`);
+        throw new Violation("I52", `${this.situation}, but ${typeof detail === "string" ? detail : detail()}`);
       }
       await this.sleep(100);
     }

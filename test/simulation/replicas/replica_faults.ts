@@ -1,5 +1,4 @@
 /** Faults that are specific to the replicas world, in addition to `HOST_FAULTS`. */
-import { LIMITS } from "../../../src/base/limits.ts";
 import { corruptHost, CORRUPTION } from "../hosts/corruption.ts";
 import { type Faults, type Injection, linksOf } from "../hosts/host_faults.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
@@ -31,12 +30,14 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
     await world.sleep(random.between(50, 800));
     for (const link of links) world.networks.unblock(...link);
   },
-  "lost replica": ({ world, host }) => {
+  "lost replica": (injection) => {
+    const { world, host, random } = injection;
     // The other replicas must have all of its records and form a majority.
     if (world.members.length < 3 || !world.isHealthy || [...world.victims].some((victim) => victim !== host)) return;
     world.probes.sometimes("a replica was recreated");
-    world.lostMs = world.nowMs;
     host.loseDisk();
+    // The leader must not shrink to a voter set that needs the lost replica, although its last reply is still in flight.
+    if (world.hasFault("resize") && random.chance(1, 2)) reassign(injection, random.between(1, 2));
   },
   "move": (injection) => reassign(injection, Math.max(injection.world.members.length, 3)),
   "resize": (injection) => reassign(injection, injection.random.between(1, 5)),
@@ -44,9 +45,6 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
 
 /** Reassigns the partition, even during another reassignment. Replicas that are no longer assigned keep running. */
 function reassign({ world, random }: Injection<ReplicasWorld>, count: number): void {
-  // A set of two voters cannot survive the loss of a disk. That includes a disk that was just lost, while its last
-  // reply is still in flight.
-  if (count < 3 && world.nowMs - world.lostMs < LIMITS.raftHeartbeatMs) return;
   // Corrupt replicas must stay a minority.
   if (world.victims.size > 0 && count <= 2 * world.victims.size) return;
   const nodes = Array.from({ length: world.configuration.hostsMax }, (_, at) => at + 1);

@@ -95,8 +95,8 @@ export class ReplicaHost extends Host<RunningReplica> {
     image.capacityBytes = Infinity;
     const options = { clock: new YieldingClock(), commits: false };
     const { log } = await engine.open(new SimulatedDisk(image), settings, options).catch((thrown: unknown) => {
-      // Reads cannot detect corruption below the log start offset. Recovery may detect it, and the replica is then
-      // rebuilt.
+      // Reads cannot detect corruption below the log start offset or in files that only recovery opens. Rejecting such
+      // a log is what I44 requires: the replica is then rebuilt. A log that does open gets all checks.
       if (this.isCorrupt && isCorruption(thrown)) return { log: null };
       throw thrown;
     });

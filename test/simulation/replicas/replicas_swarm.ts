@@ -50,6 +50,12 @@ export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfigu
     faultEveryMs: 150,
     faults: ["move", CORRUPTION, CORRUPTION, "one-way partition", "isolation"],
   },
+  "replicas-shrink": {
+    replicas: 3,
+    hostsMax: 3,
+    faultEveryMs: 300,
+    faults: ["lost replica", "lost replica", "move", "resize"],
+  },
   "replicas-leaders": {
     replicas: 3,
     hostsMax: 3,

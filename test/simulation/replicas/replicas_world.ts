@@ -51,8 +51,6 @@ export class ReplicasWorld extends HostsRun {
   readonly ledger: Ledger;
   /** The nodes to which the partition is assigned. */
   members: readonly NodeId[];
-  /** The time at which a replica last lost its disk. */
-  lostMs = -Infinity;
   /**
    * Hosts with injected corruption in this run. Corruption can stay undetected for a long time, so they must remain a
    * minority throughout.

@@ -10,7 +10,6 @@ import {
   SimulatedObjectStore,
   SimulatedStore,
 } from "../../../adapters/simulation/object_store.ts";
-import { Volume } from "../../../adapters/simulation/volume.ts";
 import { asSentinelError } from "../../../src/base/errors.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
@@ -76,9 +75,9 @@ export class TieredStorageWorld extends ClusterWorld {
     if (this.nowMs < this.#nextRecordCheckMs) return;
     this.#nextRecordCheckMs = this.nowMs + POLL_INTERVAL_MS;
     const volumes = this.hosts.map(({ volume }) => volume);
-    // A reassignment may leave a partition with a single replica.
-    const majority = this.probes.fired.has("move") ? 1 : 2;
     for (const partition of this.topics.flatMap(({ partitions }) => partitions)) {
+      // One copy is a majority for a partition that was reassigned to a single node.
+      const majority = this.reassigned.get(partition.name) === 1 ? 1 : 2;
       this.probes.sometimes(
         "a record was only in the object store",
         checkQuorumOrRemote(partition, volumes, majority, this.#store),
@@ -147,11 +146,8 @@ export class TieredStorageWorld extends ClusterWorld {
     this.membership = new Membership();
     this.replicaLifecycle = new ReplicaLifecycle();
     this.isEnding = false;
-    for (const host of this.hosts) host.kill();
-    for (const host of this.hosts) {
-      host.volume = new Volume();
-      host.start();
-    }
+    for (const host of this.hosts) host.loseDisk();
+    for (const host of this.hosts) host.start();
     const actor = new ClusterActor(this, "late client");
     this.spawn(() => runNemesis(this, CLUSTER_FAULTS));
     this.spawn(() => actor.run());

@@ -2,15 +2,16 @@ import { Violation } from "../../observation.ts";
 
 /**
  * Committed offsets (I30): a group's committed offset never decreases, and never exceeds the highest offset that was
- * sent.
+ * sent. The one exception is a commit that got no response. Commits have no sequence numbers, as in Kafka, so it may be
+ * delivered after later ones and overwrite them. It can do that only once.
  */
 export class CommittedOffsetChecker {
   readonly group: string;
-  /** The highest offset that was acknowledged or fetched. */
+  /** The offset that was last acknowledged or fetched. */
   known = 0;
   /** The highest offset that was sent. Its commit may take effect at any time. */
   sent = 0;
-  /** Unacknowledged commits. A node may still forward one of them after later commits. */
+  /** Commits that have been neither acknowledged nor fetched. */
   readonly inFlight = new Set<number>();
 
   constructor(group: string) {
@@ -22,6 +23,7 @@ export class CommittedOffsetChecker {
     if ((offset < least && !this.inFlight.has(offset)) || offset > this.sent) {
       throw new Violation("I30", `${this.group}: ${node} returned ${offset}, expected ${least} to ${this.sent}`);
     }
-    this.known = Math.max(this.known, offset);
+    this.inFlight.delete(offset);
+    this.known = offset;
   }
 }

@@ -1,12 +1,19 @@
 import { Violation } from "../../observation.ts";
 
 /**
- * Empty nodes with the same node list bootstrap exactly one cluster. Each host keeps one node id forever, and no two
- * hosts share an id.
+ * Empty nodes with the same node list bootstrap exactly one cluster. Each disk keeps one node id forever, and an id
+ * is never used for another disk.
  */
 export class Membership {
   readonly #hosts = new Map<string, number>();
   #clusterId: string | null = null;
+
+  /** The host's next node is a new one, and must get a new id. */
+  lostDisk(host: string): void {
+    const id = this.#hosts.get(host);
+    if (id !== undefined) this.#hosts.set(`${host} on lost disk ${id}`, id);
+    this.#hosts.delete(host);
+  }
 
   observe(host: string, clusterId: string, nodeId: number): void {
     this.#clusterId ??= clusterId;
