@@ -5,6 +5,7 @@ import { SimulatedObjectStore, SimulatedStore } from "../../adapters/simulation/
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
+import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { clockFamilies } from "../../src/metrics/raft_metrics.ts";
 import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
@@ -98,3 +99,18 @@ for (const [name, wallOffsetMs] of [["ahead", DAYS_400_MS], ["behind", -DAYS_400
     equal(state!.start, state!.highWatermark);
   });
 }
+
+test("a node that cannot tell which clock is wrong accepts records with a correct timestamp", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
+  await world.done(nodes[1].broker.createTopic("orders", { assignment: [[1]] }));
+  await world.stop(nodes[3]);
+  const restarted = world.launch("n1", "n1,n2,n3", await world.stop(nodes[1]));
+  restarted.clock.wallOffsetMs = -10 * 24 * 3_600_000;
+  const { broker } = await world.ready(restarted);
+  const record = { key: null, value: new Uint8Array(1), headers: [], timestamp: nodes[2].clock.nowMs() };
+  const batch = buildRecordBatch([record], { nowMs: record.timestamp });
+  await world.done(broker.produceBatch("orders", 0, batch, { acks: "all" }));
+  const [outcome] = await world.done(broker.produceRecords("orders", [{ record, partition: 0 }], { acks: "all" }));
+  equal(outcome!.ok, true);
+});

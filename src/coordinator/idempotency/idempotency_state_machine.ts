@@ -27,7 +27,12 @@ import { PRODUCER_EPOCH_MAX, type ProducerState, sequenceAfter } from "../../sto
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
 import { IDEMPOTENCY_TOPIC } from "../../metadata/internal_topics.ts";
 import { committedProducer, type PartitionClient } from "../runtime/partition_client.ts";
-import { buildBatches, type PartitionRecords, splitIntoBatches } from "../../partitions/produce/batching.ts";
+import {
+  buildBatches,
+  type PartitionRecords,
+  splitIntoBatches,
+  withClockTolerance,
+} from "../../partitions/produce/batching.ts";
 import {
   assertExpectedOffset,
   isOffsetMismatch,
@@ -194,7 +199,8 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     if (replicas.every(({ failure }) => failure !== null)) throw replicas[0]!.failure;
     const route = routeOf(remaining);
     const nowMs = this.#options.clock.nowMs();
-    const splitRecords = remaining.map((run) => splitIntoBatches(run, topic.settings, nowMs));
+    const settings = withClockTolerance(topic.settings, this.#options.clock);
+    const splitRecords = remaining.map((run) => splitIntoBatches(run, settings, nowMs));
     this.#table.begin(scopedKey, hash, route.length + remaining.length, expiryTimeOf(this.#options.clock));
     return this.#attempt({ ...request, route, landed: [], remaining, splitRecords, before: null }, nowMs);
   }
@@ -214,7 +220,8 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
       const landed = found.landed ?? await this.#storedRanges(topic, found.intent);
       const before: Interrupted = { ...found, landed };
       const remaining = remainingRecords(topic.entry.name, records, route, landed);
-      const splitRecords = remaining.map((run) => splitIntoBatches(run, topic.settings, nowMs));
+      const settings = withClockTolerance(topic.settings, this.#options.clock);
+      const splitRecords = remaining.map((run) => splitIntoBatches(run, settings, nowMs));
       const { expectedOffset: _, ...unconditional } = request.options;
       const options = landed.length > 0 ? unconditional : request.options;
       attempt = { ...request, options, route, landed, remaining, splitRecords, before };

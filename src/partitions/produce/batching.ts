@@ -2,12 +2,29 @@
 import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName, type ProducerId, type TimestampMs } from "../../base/ids.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { type BuildBatchOptions, buildRecordBatch, splitRecords } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { TIMESTAMP_MAX } from "../../records/validate_batch.ts";
 import { sequenceAfter } from "../../storage/producer_states.ts";
 import type { TopicSettings } from "../../metadata/topic_config.ts";
+
+/**
+ * Widens the topic's timestamp limits by the uncertainty of the clock. Producers do not retry a rejected timestamp, so
+ * a node that cannot tell whether its own clock is wrong rejects only what is out of range at every possible time.
+ */
+export function withClockTolerance(settings: TopicSettings, clock: Clock): TopicSettings {
+  if (clock.bounds === undefined) return settings;
+  const { earliestMs = -Infinity, latestMs = Infinity } = clock.bounds() ?? {};
+  if (latestMs <= earliestMs) return settings;
+  const nowMs = clock.nowMs();
+  return {
+    ...settings,
+    timestampAfterMsMax: settings.timestampAfterMsMax + Math.max(0, latestMs - nowMs),
+    timestampBeforeMsMax: settings.timestampBeforeMsMax + Math.max(0, nowMs - earliestMs),
+  };
+}
 
 /** The records of one request for one partition, with their indexes in the request. */
 export interface PartitionRecords {

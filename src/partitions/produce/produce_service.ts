@@ -14,7 +14,7 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import { assertNotInternal } from "../../metadata/internal_topics.ts";
 import type { ProduceStageLatencies } from "../counters.ts";
 import { Partitioner, type PartitionerName } from "./partitioner.ts";
-import { buildBatches, type PartitionRecords, splitIntoBatches } from "./batching.ts";
+import { buildBatches, type PartitionRecords, splitIntoBatches, withClockTolerance } from "./batching.ts";
 import { FirstSequenceGuard } from "./first_sequence_guard.ts";
 import { ConversionQueue, TopicCreationQueue } from "./ordering.ts";
 import {
@@ -79,9 +79,10 @@ export class ProduceService {
     records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
-    const nowMs = this.#options.clock.nowMs();
+    const { clock } = this.#options;
+    const nowMs = clock.nowMs();
     const existing = this.#options.topics.get(name);
-    const settings = existing?.settings ?? this.#settingsForNewTopic(name);
+    const settings = withClockTolerance(existing?.settings ?? this.#settingsForNewTopic(name), clock);
     const partitionCount = existing?.entry.partitions ?? this.#options.topics.partitionsDefault;
     const byPartition = this.route(name, records, partitionCount);
     // Validate everything before creating the topic or writing anything.
@@ -111,8 +112,8 @@ export class ProduceService {
   /** Groups the records by partition and validates them against the topic's config. */
   routeAndValidate({ entry, settings }: Topic, records: readonly ProducerRecord[]): readonly PartitionRecords[] {
     const byPartition = this.route(entry.name, records, entry.partitions);
-    const nowMs = this.#options.clock.nowMs();
-    for (const partitionRecords of byPartition) splitIntoBatches(partitionRecords, settings, nowMs);
+    const { clock } = this.#options;
+    for (const run of byPartition) splitIntoBatches(run, withClockTolerance(settings, clock), clock.nowMs());
     return byPartition;
   }
 
@@ -124,7 +125,7 @@ export class ProduceService {
   /** Throws unless the missing topic can be auto-created and would accept the records. */
   assertMayCreateFor(name: string, records: readonly ProducerRecord[]): void {
     const { clock, topics } = this.#options;
-    const settings = this.#settingsForNewTopic(name);
+    const settings = withClockTolerance(this.#settingsForNewTopic(name), clock);
     for (const partitionRecords of this.route(name, records, topics.partitionsDefault)) {
       splitIntoBatches(partitionRecords, settings, clock.nowMs());
     }
@@ -152,7 +153,12 @@ export class ProduceService {
     if (!batch.hasValidCrc()) {
       throw new SentinelError("corrupt_batch", "The batch's checksum does not match its contents");
     }
-    const validator = new BatchValidator(batch, settings, clock.nowMs(), partitionName(name, chosen));
+    const validator = new BatchValidator(
+      batch,
+      withClockTolerance(settings, clock),
+      clock.nowMs(),
+      partitionName(name, chosen),
+    );
     validator.checkHeader();
     // Transactions are not supported. Kafka clients treat this error as fatal, whereas they would retry others.
     if (batch.isTransactional) {
