@@ -143,13 +143,14 @@ test("ReadyReplacements rejects a ready node that lacks a vote or a record of th
 });
 
 test("VoterTolerance rejects a change after which the metadata voters tolerate fewer failures (I56)", () => {
-  const change = (sets: number[][], lost: number[], staying: number): void => {
+  const change = (sets: number[][], lost: number[], staying: number, silent: number[] = []): void => {
     const checker = new VoterTolerance();
-    for (const voters of sets) checker.observe(voters, new Set(lost), staying);
+    for (const voters of sets) checker.observe(voters, { lost: new Set(lost), silent: new Set(silent) }, staying);
   };
   change([[1, 2, 3], [1, 2], [1, 2, 4]], [3], 3);
   change([[1, 2, 3, 4, 5], [1, 2, 3, 4], [1, 2, 3]], [], 4);
-  violates(() => change([[1, 2, 3], [1, 2]], [], 3), "I56");
+  change([[1, 2, 3], [1, 2]], [], 3, [3]);
+  violates(() => change([[1, 2, 3], [1, 2]], [], 3, [2]), "I56");
   violates(() => change([[1, 2, 3], [1, 2, 3, 4]], [3, 4], 3), "I56");
   violates(() => change([[1, 2, 3, 4, 5], [1, 2, 3, 4]], [], 5), "I56");
 });

@@ -129,7 +129,7 @@ export class ClusterWorld extends HostsRun {
     const metadata = groups.find(({ isMetadata }) => isMetadata);
     if (metadata !== undefined) {
       const staying = this.hosts.filter(({ isLeaving }) => !isLeaving).length;
-      const isChanged = this.#voterTolerance.observe(metadata.voters.map(({ node }) => node), this.truth.lost, staying);
+      const isChanged = this.#voterTolerance.observe(metadata.voters.map(({ node }) => node), this.truth, staying);
       this.probes.sometimes("the metadata voters changed", isChanged);
       this.probes.sometimes("a node was an observer", this.isEnding && metadata.voters.length < staying);
     }

@@ -1,8 +1,12 @@
 /** The state of every Raft group, read from the hosts' logs instead of from what the nodes report. */
 import { type NodeId, type Offset, partitionName } from "../../../src/base/ids.ts";
-import { METADATA_TOPIC } from "../../../src/cluster/partition_store.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import { METADATA_GROUP, METADATA_TOPIC } from "../../../src/cluster/partition_store.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import type { HostedReplica } from "./node_host.ts";
+
+/** The election timeout, less the time between two inspections. */
+const SILENCE_MS = LIMITS.raftElectionMs - 200;
 
 export interface VoterState {
   readonly node: NodeId;
@@ -31,6 +35,8 @@ interface KnownGroup {
 export class GroundTruth {
   /** The nodes whose disks are permanently lost. */
   readonly lost = new Set<NodeId>();
+  /** The nodes that had stopped responding to the controller when they were last seen as metadata voters. */
+  readonly silent = new Set<NodeId>();
   readonly #world: ClusterWorld;
   readonly #known = new Map<string, KnownGroup>();
 
@@ -42,6 +48,7 @@ export class GroundTruth {
   groups(): GroupState[] {
     const { hosts } = this.#world;
     for (const { replicas } of hosts) for (const replica of replicas.values()) this.#learn(replica);
+    this.#findSilentVoters();
     const newest = hosts.flatMap(({ broker }) => broker ?? [])
       .sort((one, other) => other.metadataOffset - one.metadataOffset)[0];
     return [...this.#known].flatMap(([id, { place: { topic, topicId, partition }, committedOffset, voters }]) => {
@@ -68,6 +75,19 @@ export class GroundTruth {
     return hosts.every(({ broker }) => broker?.placement.moves().length === 0) &&
       committed.every(({ voters }) => voters.every(({ problem }) => problem === null)) &&
       [...committed.map(({ voters }) => voters.map((voter) => voter.node)), ...pending].every(keepsMajority);
+  }
+
+  #findSilentVoters(): void {
+    const { hosts, nowMs } = this.#world;
+    const [controller] = hosts.flatMap(({ broker, replicas }) =>
+      broker === null ? [] : replicas.get(METADATA_GROUP)?.policy ?? []
+    )
+      .filter(({ isLeader }) => isLeader).sort((one, other) => other.epoch - one.epoch);
+    for (const { node } of controller?.members?.voters ?? []) {
+      const follower = controller!.followers!.find(({ replica }) => replica.node === node);
+      if (nowMs - (follower?.lastReplyMs ?? nowMs) > SILENCE_MS) this.silent.add(node);
+      else this.silent.delete(node);
+    }
   }
 
   #learn({ group, place, log, policy }: HostedReplica): void {

@@ -1,22 +1,26 @@
 import type { NodeId } from "../../../../src/base/ids.ts";
 import { Violation } from "../../observation.ts";
+import type { GroundTruth } from "../ground_truth.ts";
 
 const VOTERS_MAX = 5;
 
 /**
  * Metadata voters never tolerate fewer failures after a change (I56). A voter whose disk is lost has used up one of the
- * failures. The only exception is a cluster that has too few nodes for the old tolerance, or had more than five voters.
+ * failures. So has a removed voter that had stopped responding: nobody can tell it from a lost one, and adding its
+ * successor first would raise the quorum while it is missing. The only exception is a cluster that has too few nodes for
+ * the old tolerance, or had more than five voters.
  */
 export class VoterTolerance {
   #voters: readonly NodeId[] = [];
 
   /** `staying` counts the hosts that nobody has asked to leave. Returns whether the voters have changed. */
-  observe(voters: readonly NodeId[], lost: ReadonlySet<NodeId>, staying: number): boolean {
+  observe(voters: readonly NodeId[], { lost, silent }: Pick<GroundTruth, "lost" | "silent">, staying: number): boolean {
     const before = this.#voters;
     this.#voters = voters;
     if (before.length === 0 || String(before) === String(voters)) return false;
     const toleranceOf = (set: readonly NodeId[]): number =>
-      ((set.length - 1) >> 1) - set.filter((node) => lost.has(node)).length;
+      ((set.length - 1) >> 1) -
+      set.filter((node) => lost.has(node) || (silent.has(node) && !voters.includes(node))).length;
     const expected = Math.min(toleranceOf(before), (Math.min(staying, VOTERS_MAX) - 1) >> 1);
     if (toleranceOf(voters) >= expected) return true;
     throw new Violation(
