@@ -200,6 +200,8 @@ export class MetadataLog {
     while (this.#reading === null && this.#canApply && this.#readOffset < this.#partition.highWatermark) {
       this.#skipTo(this.#partition.startOffset);
       const from = this.#readOffset;
+      // A log that was reset to the leader's start offset is empty until the snapshot arrives.
+      if (from >= this.#partition.highWatermark) return;
       try {
         const read = this.#partition.read(from, LIMITS.segmentReadBytes);
         if (read instanceof Promise) this.#reading = this.#applyAsync(read, from);

@@ -152,3 +152,14 @@ test("MetadataLog replaces a long log with a snapshot and loses no later change"
   assert.deepEqual(read, ["snapshot", "two", "three"]);
   assert.deepEqual(names.slice(many.length), ["one", "two", "three"], "the writer must not apply a record twice");
 });
+
+test("MetadataLog waits for a snapshot after its log is reset to the leader's start offset", async () => {
+  const log = await newLog(memoryDisk(), METADATA_LOG_SETTINGS);
+  const metadata = new MetadataLog(metadataPartition(log), new ManualClock());
+  const applied: string[] = [];
+  await metadata.follow((records) => void applied.push(...records.map(({ type }) => type)));
+  log.resetTo({ startOffset: 100, epoch: 0, voters: [], producers: [] });
+  assert.equal(metadata.appliedOffset, 0);
+  await metadata.snapshot([{ type: "topic", name: "orders" }]);
+  assert.deepEqual([applied, metadata.appliedOffset], [["snapshot", "topic"], 102]);
+});
