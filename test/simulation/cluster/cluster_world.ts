@@ -3,6 +3,7 @@ import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
+import { METADATA_LOG_SETTINGS } from "../../../src/metadata/metadata_log.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
@@ -62,18 +63,24 @@ export class ClusterWorld extends HostsRun {
     const names = Array.from({ length: configuration.nodes }, (_, at) => `n${at + 1}`);
     this.hosts = names.map((name) => new NodeHost(this, name, names));
     const limits = random.stream("limits");
-    if (this.hasFault(FULL_QUEUE)) this.lower(LIMITS, { peerUnsentBytesMax: limits.pick([300, 4_000]) });
-    if (this.changesMembers) this.lower(LIMITS, { metadataRecordsBeforeSnapshot: limits.pick([5, 2_000]) });
+    if (this.hasFault(FULL_QUEUE)) this.#lower(LIMITS, { peerUnsentBytesMax: limits.pick([300, 4_000]) });
+    if (this.changesMembers && limits.chance(1, 2)) this.trimMetadataOften();
   }
 
   /**
    * Lowers limits that have no setting until the run ends, so that a short run reaches them. This is safe because runs
    * never overlap within a process.
    */
-  protected lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
+  #lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
     const real = { ...limits };
     this.#restores.unshift(() => void Object.assign(limits, real));
     Object.assign(limits, lowered);
+  }
+
+  /** Makes the metadata log take snapshots and delete segments, so that new nodes cannot replay it from the start. */
+  protected trimMetadataOften(): void {
+    this.#lower(LIMITS, { metadataRecordsBeforeSnapshot: 5 });
+    this.#lower(METADATA_LOG_SETTINGS, { segmentBytes: 4_000 });
   }
 
   override end(): void {

@@ -4,11 +4,9 @@
  */
 import { asSentinelError } from "../../../src/base/errors.ts";
 import { partitionName } from "../../../src/base/ids.ts";
-import { LIMITS } from "../../../src/base/limits.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { OFFSETS_TOPIC } from "../../../src/metadata/internal_topics.ts";
-import { METADATA_LOG_SETTINGS } from "../../../src/metadata/metadata_log.ts";
 import { NoGrowth } from "./checkers/no_growth.ts";
 import { ClusterClient } from "./cluster_client.ts";
 import { ClusterWorld } from "./cluster_world.ts";
@@ -35,8 +33,7 @@ export class WeeksWorld extends ClusterWorld {
   override async run(): Promise<void> {
     const growth = new NoGrowth();
     const { random } = this.#client;
-    this.lower(LIMITS, { metadataRecordsBeforeSnapshot: 5 });
-    this.lower(METADATA_LOG_SETTINGS, { segmentBytes: 4_000 });
+    this.trimMetadataOften();
     for (const host of this.hosts) host.start();
     await new TopicAdmin(this).createInitialTopics();
     const config = { "segment.ms": String(DAY_MS), "min.cleanable.dirty.ratio": "0.1" };
