@@ -75,10 +75,13 @@ export class ClusterView {
 
   /** Sets the peers. A new peer's client endpoint is derived from its peer address until it announces one. */
   setOthers(others: readonly PeerAddress[]): void {
+    const added = others.filter(({ id }) => !this.#others.includes(id));
     this.#others = others.map(({ id }) => id);
     for (const { id, address } of others) {
       if (!this.#nodes.has(id)) this.#nodes.set(id, { id, ...clientAddressOf(address), http: null });
     }
+    // A peer can connect before this node has applied its registration, and has then missed the later announcements.
+    if (this.#led.size > 0 || this.#nodes.has(this.#node)) { for (const { id } of added) this.sendFullState(id); }
     this.#notifyChange();
   }
 
