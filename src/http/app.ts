@@ -6,7 +6,7 @@ import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
 import { createResponseMemory } from "./response_memory.ts";
-import { compressResponse, mayCompress } from "./content_encoding.ts";
+import { compressResponse, mayCompress, ResponseCompressor } from "./content_encoding.ts";
 import { asBody, commonHeaders, Exchange, respondJson } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { type HttpAppOptions, httpLimits } from "./http_options.ts";
@@ -66,6 +66,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
   const memory = createResponseMemory(options, limits);
   const app: HttpAppContext = { ...options, limits, admission: new AdmissionControl(limits), memory };
   const cors = new CorsPolicy(options);
+  const compressor = new ResponseCompressor(options.compression, options.clock);
   const nextRequestId = requestIds(options);
 
   function handle(request: Request, context: RequestContext): Promise<Response> {
@@ -96,7 +97,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
       const buffered = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
         : response;
-      const sent = mayCompress(exchange) ? await compressResponse(exchange, buffered, options) : buffered;
+      const sent = mayCompress(exchange) ? await compressResponse(exchange, buffered, compressor) : buffered;
       return withBackpressure(exchange, sent, memory);
     } catch (thrown) {
       const error = asSentinelError(thrown);

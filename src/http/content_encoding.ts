@@ -16,11 +16,38 @@ export function mayCompress(exchange: Exchange): boolean {
   return exchange.body !== null && exchange.body.length >= COMPRESSED_BYTES_MIN;
 }
 
+/**
+ * Compression shares a thread pool with disk I/O, and a stalled disk can occupy every thread. A job that is late cannot
+ * be canceled and keeps its input in memory, so no other job starts until it has finished.
+ */
+export class ResponseCompressor {
+  readonly #compression: Compression;
+  readonly #clock: Clock;
+  #lateJobs = 0;
+
+  constructor(compression: Compression, clock: Clock) {
+    this.#compression = compression;
+    this.#clock = clock;
+  }
+
+  /** Resolves to undefined if the bytes must be sent uncompressed. */
+  async compress(codec: Codec, bytes: Uint8Array): Promise<Uint8Array | undefined> {
+    if (this.#lateJobs > 0) return undefined;
+    const job = this.#compression.compress(codec, bytes, codec === "gzip" ? GZIP_LEVEL : undefined);
+    const compressed = await unlessLate(job, this.#clock);
+    if (compressed !== undefined) return compressed;
+    this.#lateJobs += 1;
+    const onDone = (): void => void (this.#lateJobs -= 1);
+    job.then(onDone, onDone);
+    return undefined;
+  }
+}
+
 /** Compresses a 200 response if the client accepts zstd or gzip. */
 export async function compressResponse(
   exchange: Exchange,
   response: Response,
-  { compression, clock }: { readonly compression: Compression; readonly clock: Clock },
+  compressor: ResponseCompressor,
 ): Promise<Response> {
   const { body, request } = exchange;
   if (body === null || response.status !== 200) return response;
@@ -31,11 +58,7 @@ export async function compressResponse(
   const codec = acceptedCodec(request.headers.get("accept-encoding"));
   if (codec === null) return response;
   const bytes = typeof body === "string" ? encodeUtf8(body)! : body;
-  // Compression shares a thread pool with disk I/O, and a stalled disk can occupy every thread.
-  const compressed = await unlessLate(
-    compression.compress(codec, bytes, codec === "gzip" ? GZIP_LEVEL : undefined),
-    clock,
-  );
+  const compressed = await compressor.compress(codec, bytes);
   if (compressed === undefined) return response;
   headers.set("content-encoding", codec);
   // The bytes differ from those of the uncompressed response, so the ETag becomes weak (RFC 9110 §8.8.1).

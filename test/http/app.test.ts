@@ -306,6 +306,26 @@ test("HTTP app compresses a large response according to Accept-Encoding", async 
   assert.equal((await get("gzip", "/livez")).headers.get("content-encoding"), null);
 });
 
+test("responses are sent uncompressed, and queue no more work, while compression hangs", async () => {
+  const { compression } = currentPlatform({ memory: true });
+  const [started, hung] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let calls = 0;
+  const compress: typeof compression.compress = async (...args) => {
+    started.resolve();
+    if (++calls === 1) await hung.promise;
+    return await compression.compress(...args);
+  };
+  const { call, clock } = testApp({ compression: Object.assign(Object.create(compression), { compress }) });
+  const encoding = async () =>
+    (await call("/openapi.json", { headers: { "accept-encoding": "gzip" } })).headers.get("content-encoding");
+  const first = encoding();
+  await started.promise;
+  clock.advance(LIMITS.httpOptionalWorkMsMax);
+  assert.deepEqual([await first, await encoding(), calls], [null, null, 1]);
+  hung.resolve();
+  while (await encoding() === null) await compression.compress("gzip", new Uint8Array(1));
+});
+
 test("If-None-Match matches the weak ETag of a compressed response", async () => {
   const { call, post } = testApp();
   await post("/v1/topics/orders/records", [{ value: "a".repeat(5_000) }, { value: "b" }]);
