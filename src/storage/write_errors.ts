@@ -11,8 +11,9 @@ export function isFull(thrown: unknown): boolean {
 export function isTransient(thrown: unknown): boolean {
   if (thrown instanceof SentinelError) return isTransient(thrown.cause);
   if (!(thrown instanceof PlatformError)) return false;
-  if (thrown.code === "no_space") return !thrown.operation.startsWith("sync");
-  return thrown.code === "too_many_open_files" || thrown.code === "permission_denied";
+  // A directory must be opened to be synced. If that fails, no fsync has been attempted.
+  if (thrown.code === "too_many_open_files") return true;
+  return (thrown.code === "no_space" || thrown.code === "permission_denied") && !thrown.operation.startsWith("sync");
 }
 
 /** Runs an optional write and ignores a full disk. The next append reports that condition. */
