@@ -602,7 +602,7 @@ export const LIMITS = {
   preferredLeaderMs: 10_000,
   /** Unused throttle rate accumulates for this long: several Raft ticks, so that a late tick does not lower the rate. */
   throttleBurstMs: 200,
-  /** How often a leader tells the other nodes that it is using a share of a follower's throttle rate. */
+  /** How often a leader announces to the other nodes that it uses a share of a follower's throttle rate. */
   throttleAnnounceMs: 500,
   /** When nothing commits for this long, lagging voters are no longer throttled. Well above the time of a sync. */
   throttleCommitStallMs: 1_000,

@@ -190,6 +190,10 @@ export class LocalReplica implements Replica, LogListener {
     return this.#log.failure;
   }
 
+  get appendRejection(): SentinelError | null {
+    return this.#deadline.rejection;
+  }
+
   waitForCapacity(): Promise<void> | null {
     // The append will fail, and the caller must not wait for a stalled disk to find that out.
     if (!this.isLeader || this.#deadline.rejection !== null) return null;
@@ -502,6 +506,7 @@ export class LocalReplica implements Replica, LogListener {
     if (this.#log.endOffset > this.#log.committedOffset) this.#deadline.block(this.#log.endOffset, reason);
     this.#reject(this.#waiters, new SentinelError("timed_out", reason, { details: { outcome: "unknown" } }));
     this.#reject(this.#capacityWaiters, new SentinelError("storage_error", reason));
+    this.#notify();
   }
 
   #scheduleFlush(): void {

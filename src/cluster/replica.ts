@@ -101,6 +101,11 @@ export interface Replica {
    */
   readonly lateCommits?: number;
   /**
+   * The error for new appends while records whose append has timed out are uncommitted, or null. `onAdvance` is notified
+   * when it is set.
+   */
+  readonly appendRejection?: SentinelError | null;
+  /**
    * Appends the batches at contiguous offsets. If the log throws, nothing is appended.
    *
    * A batch with a producer id must be appended by itself, and its sequence is validated first. A duplicate is not

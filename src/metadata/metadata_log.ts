@@ -299,9 +299,16 @@ export class MetadataLog {
   /**
    * Resolves on the controller once it has applied every committed record; a newly elected controller may lag behind
    * its log. A caller that derives a change from the current state must await this first and then append in the same
-   * tick. Fails with `not_leader` on any other node.
+   * tick. Fails with `not_leader` on any other node. Fails with `storage_error` while a change that has timed out may
+   * still commit, because even the conclusion that nothing needs to change could then be wrong.
    */
   async whenCurrent(): Promise<void> {
+    await this.whenReadable();
+    if (this.#partition.appendRejection) throw this.#partition.appendRejection;
+  }
+
+  /** Like `whenCurrent`, for a caller that only reads the committed state. */
+  async whenReadable(): Promise<void> {
     while (this.appliedOffset < this.#partition.highWatermark) await this.whenApplied(this.#partition.highWatermark);
     assertLeads(this.#partition);
   }

@@ -60,6 +60,50 @@ test("a topic whose creation timed out is not created twice", async () => {
   await world.done(nodes[1].broker.routed.createTopic("next", {}));
 });
 
+test("a change that undoes one that timed out is not acknowledged as unnecessary", async () => {
+  const { world, nodes, all } = await start();
+  const reassign = (to: number[]) => world.done(nodes[1].broker.routed.placement.reassign("orders", [[0, to]]));
+  for (const node of all) failAll(node, "write", "no_space");
+  await rejects(reassign([2]));
+  await rejects(reassign([2, 3, 1]), { code: "storage_error" });
+});
+
+test("a forwarded change that timed out is not reported as rejected when its retry is", async () => {
+  const { world, nodes, all } = await start();
+  for (const node of all) failAll(node, "write", "no_space");
+  const unknown = { code: "timed_out", details: { outcome: "unknown" } };
+  await rejects(world.done(nodes[2].broker.routed.placement.throttle(1_000)), unknown);
+});
+
+/** Returns whether the record was stored. Its value is also the idempotency key. */
+async function sendWithKey(world: OperatorFixture, { broker }: OperatedNode, value: string): Promise<boolean> {
+  const records = [{ partition: 0, record: { key: null, value: new TextEncoder().encode(value), headers: [] } }];
+  const { outcomes } = await world.done(broker.routed.produceIdempotent("orders", value, records, { acks: "all" }));
+  return outcomes.every((outcome) => outcome.ok);
+}
+
+test("a request with an idempotency key succeeds although its coordinator's replica has failed", async () => {
+  const { world, nodes, all } = await start();
+  ok(await sendWithKey(world, nodes[1], "two"));
+  const coordinator = all[nodes[1].broker.describeTopic("__idempotency_keys")!.partitions[0]!.leader! - 1]!;
+  failAll(coordinator, "sync", "io", "/orders-0/");
+  await world.send(nodes[1], "orders", "three").catch(() => {});
+  await world.pass(3_000);
+  ok(await sendWithKey(world, nodes[1], "four"));
+});
+
+test("a request with an idempotency key times out too, and its retry stores nothing twice", async () => {
+  const { world, nodes, all, elapsedMs } = await start();
+  const send = (value: string) => sendWithKey(world, nodes[2], value);
+  ok(await send("two"));
+  for (const node of all) failAll(node, "write", "no_space", `/orders-0/${"0".repeat(20)}.log`);
+  ok(await elapsedMs(async () => ok(!await send("three"))) < 5_000);
+  heal(all);
+  await world.pass(1_000);
+  ok(await send("three"));
+  deepEqual(await world.read(nodes[1], "orders"), ["one", "two", "three"]);
+});
+
 test("deleting records times out if no quorum can store the new start offset", async () => {
   const { world, nodes, all } = await start();
   for (const node of all) failAll(node, "write", "no_space", "/data");
@@ -67,7 +111,11 @@ test("deleting records times out if no quorum can store the new start offset", a
 });
 
 for (
-  const [operation, code, isRetried] of [["open", "too_many_open_files", true], ["sync", "no_space", false]] as const
+  const [operation, code, isRetried] of [["open", "too_many_open_files", true], ["sync", "no_space", false], [
+    "sync",
+    "permission_denied",
+    false,
+  ]] as const
 ) {
   test(`a replica whose ${operation} failed with ${code} is ${isRetried ? "" : "not "}opened again`, async () => {
     const { world, nodes } = await start();

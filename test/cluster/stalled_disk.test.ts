@@ -30,7 +30,7 @@ const STALLS: Record<string, (effect: Effect) => boolean> = {
 };
 
 for (const [name, matches] of Object.entries(STALLS)) {
-  test(`a leader hands over while ${name}, and leads again when its disk returns`, async () => {
+  test(`a leader transfers leadership while ${name}, and leads again when its disk returns`, async () => {
     const { world, nodes, all } = await start();
     const resume = stall(nodes[1], matches);
     await world.send(nodes[2], "orders", "two");
@@ -52,7 +52,7 @@ for (const [name, matches] of Object.entries(STALLS)) {
   });
 }
 
-test("a leader hands over if only its vote store hangs", async () => {
+test("a leader transfers leadership if only its vote store hangs", async () => {
   const { world, nodes } = await start();
   stall(nodes[1], ({ path }) => path.endsWith("node-state"));
   await world.send(nodes[2], "orders", "two");

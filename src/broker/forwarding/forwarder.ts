@@ -85,9 +85,9 @@ export class Forwarder {
    * Calls the target, and retries on its successors until one of them completes or rejects the request. Canceling the
    * result ends a long poll, on whichever node it is waiting.
    *
-   * Fails with `not_leader` if no node accepts the request within `forwardTimeoutMs`, or at once if this node is
-   * cut off and knows no target. Fails with `timed_out` and the
-   * detail `outcome: "unknown"` if the response was lost and the request cannot be retried.
+   * Fails with `not_leader` if no node accepts the request within `forwardTimeoutMs`, or at once if this node is cut
+   * off and knows no target. Fails with `timed_out` and the detail `outcome: "unknown"` if an attempt may have taken
+   * effect and no retry has determined its result.
    */
   forward(target: RouteTarget, method: string, args: readonly unknown[], options: ForwardOptions): Pending<unknown> {
     let current: Pending<unknown> | null = null;
@@ -123,7 +123,9 @@ export class Forwarder {
           const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isShuttingDown(thrown));
           const areArgumentsUsed = keepsArguments && node === this.node;
           if (isUnknown && (!idempotent || areArgumentsUsed)) throw unknownOutcome(thrown as Error);
-          if (!isUnknown && !isWrongNode(thrown)) throw thrown;
+          if (!isUnknown && !isWrongNode(thrown)) {
+            throw lost !== null && isUnavailable(thrown) ? unknownOutcome(lost) : thrown;
+          }
           if (isUnknown) lost = thrown as Error;
           reason = (thrown as Error).message;
         }
@@ -265,6 +267,11 @@ export function isWrongNode(thrown: unknown): boolean {
 function isOutcomeUnknown(thrown: unknown): boolean {
   if (thrown instanceof RpcError) return thrown.wasSent;
   return thrown instanceof SentinelError && thrown.details["outcome"] === "unknown";
+}
+
+/** Such a rejection of a retry says nothing about the earlier attempt, which may still take effect. */
+function isUnavailable(thrown: unknown): boolean {
+  return thrown instanceof SentinelError && (thrown.code === "storage_error" || thrown.code === "overloaded");
 }
 
 /** A node that shuts down during a request cannot report whether the request took effect. */

@@ -271,7 +271,7 @@ export const CLUSTER_RPCS = {
   syncMetadata: internalOperation({
     handle: async ({ metadata }: BrokerNode, confirmLeadership: boolean = false): Promise<void> => {
       if (confirmLeadership) await metadata.confirmController();
-      await metadata.whenCurrent();
+      await metadata.whenReadable();
     },
     route: "explicit",
     rpcName: "learnMetadata",

@@ -196,7 +196,9 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const remaining = this.#options.produceService.route(topic.entry.name, records, topic.entry.partitions);
     const replicas = remaining.map(({ partition }) => replicaOf(topic, partition));
     for (const replica of replicas) if (replica.isLeader) assertExpectedOffset(replica, options);
-    if (replicas.every(({ failure }) => failure !== null)) throw replicas[0]!.failure;
+    if (replicas.every((replica) => replica.failure !== null && !hasNonLocalLeader(topic, replica))) {
+      throw replicas[0]!.failure;
+    }
     const route = routeOf(remaining);
     const nowMs = this.#options.clock.nowMs();
     const settings = withClockTolerance(topic.settings, this.#options.clock);
@@ -279,7 +281,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
     const nonLocal: PartitionRecords[] = [];
     const appends: Promise<ProduceOutcome | ProduceOutcome[]>[] = [];
     for (const [at, run] of remaining.entries()) {
-      if (hasNonLocalLeader(replicaOf(topic, run.partition))) {
+      if (hasNonLocalLeader(topic, replicaOf(topic, run.partition))) {
         nonLocal.push(run);
         continue;
       }
@@ -366,7 +368,7 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
   async #storedRanges(topic: Topic, intent: Intent): Promise<readonly StoredRange[]> {
     const producerStateOf = (partition: PartitionId): Promise<ProducerState | null> => {
       const replica = replicaOf(topic, partition);
-      if (!hasNonLocalLeader(replica)) return committedProducer(replica, intent.producerId);
+      if (!hasNonLocalLeader(topic, replica)) return committedProducer(replica, intent.producerId);
       return this.#options.partitionClient().committedProducer(topic.entry.name, partition, intent.producerId);
     };
     return allStoredRanges(intent, await Promise.all(intent.runs.map(([partition]) => producerStateOf(partition))));
@@ -382,8 +384,9 @@ function isUnreplicated({ entry }: Topic): boolean {
   return entry.assignment === null;
 }
 
-function hasNonLocalLeader({ isLeader, failure }: Replica): boolean {
-  return !isLeader && failure === null;
+/** If this node's replica has failed, another replica of the partition can still be the leader. */
+function hasNonLocalLeader({ entry }: Topic, { partition, isLeader, failure }: Replica): boolean {
+  return !isLeader && (failure === null || (entry.assignment?.[partition]?.length ?? 1) > 1);
 }
 
 function outcomesOfResult(topic: Topic, { route, pieces: ranges, durability }: StoredResult): ProduceOutcome[] {

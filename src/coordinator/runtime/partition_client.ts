@@ -23,7 +23,7 @@ export interface PartitionClient extends PartitionStateSource {
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset>;
   /**
    * Returns a producer's state in the partition once all of its batches are committed, or null if it has none. Fails
-   * with `not_leader`, or with the error of a failed log.
+   * with `not_leader`, with the error of a failed log, or with `storage_error` if the commit has timed out.
    */
   committedProducer(topic: string, partition: PartitionId, producerId: ProducerId): Promise<ProducerState | null>;
 }
@@ -37,6 +37,7 @@ export async function committedProducer(replica: Replica, producerId: ProducerId
     if (replica.epoch !== epoch) throw notLeader(replica);
     const producer = replica.producer(producerId);
     if (producer === null || producer.batches.at(-1)!.lastOffset < replica.highWatermark) return producer;
+    if (replica.appendRejection) throw replica.appendRejection;
     await waitForAdvance(replica);
   }
 }

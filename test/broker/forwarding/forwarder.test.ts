@@ -45,7 +45,7 @@ function open(responses: (Error | { readonly value: unknown })[] = []) {
       return { result, cancel: () => {} };
     },
   };
-  const methods = rpcMethods({ metadata: { whenCurrent: async () => {} } } as unknown as BrokerNode);
+  const methods = rpcMethods({ metadata: { whenReadable: async () => {} } } as unknown as BrokerNode);
   const forwarder = new Forwarder({ node: 1, peers, metadata, clock, methods });
   /** Advances the clock until the promise settles. */
   const settled = async <Result>(result: Promise<Result>): Promise<Result> => {
