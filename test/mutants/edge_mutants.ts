@@ -121,10 +121,9 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   mutant("Raft timers use the wall clock", "test/cluster/races.test.ts", [
     "src/cluster/cluster_member.ts",
-    "new RaftDriver({ ...options,",
-    `new RaftDriver({
-      ...options,
-      clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.nowMs(), after: clock.after.bind(clock) },`,
+    "clock: this.clusterClock,\n      node: this.node,",
+    `clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.nowMs(), after: clock.after.bind(clock) },
+      node: this.node,`,
   ]),
   mutant("suspect replica counts as repaired before it has caught up", "test/raft/raft_group.test.ts", [
     "src/raft/raft_group.ts",

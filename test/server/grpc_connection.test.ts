@@ -91,7 +91,7 @@ test("GrpcConnection.finish() ends streams with UNAVAILABLE and then closes", as
   served.finish();
   deepEqual(await responses(), [
     "goAway 0 NO_ERROR",
-    "headers 1 END grpc-status=14 grpc-message=the broker is shutting down",
+    "headers 1 END grpc-status=14 grpc-message=The broker is shutting down",
   ]);
   await done;
   equal(connection.closed, "closed");

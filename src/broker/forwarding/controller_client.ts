@@ -1,4 +1,3 @@
-import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { JoiningNode } from "../../cluster/peers.ts";
 import type { MetadataLog } from "../../metadata/metadata_log.ts";
