@@ -83,10 +83,30 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     `return startCancelable(() => this.#handle(method, args)).result
       .catch(() => this.call(this.node % 3 + 1, method, args, 100).result);`,
   ]),
-  mutant("the status counts voters that are down or behind", "cluster-gray", [
+  mutant("operations: the status counts voters that are down or behind", "cluster-gray", [
     "src/partitions/stop_safety.ts",
     "if (toleratesFailure(nodes.length - missing.length, nodes.length)) continue;",
     "if (toleratesFailure(nodes.length, nodes.length)) continue;",
+  ]),
+  mutant("operations: a replacement is ready without its replicas", "cluster-replacements", [
+    "src/broker/broker_node.ts",
+    "reasons.push(...this.nodeController?.notReadyReasons ?? []);",
+    "",
+  ]),
+  mutant("operations: a leader with a stalled disk stays leader", "cluster-gray", [
+    "src/cluster/replicated_log.ts",
+    `return this.isDiskStalled() ? "stalled" : "good";`,
+    `return "good";`,
+  ]),
+  mutant("operations: followers never expire producers", "cluster-weeks", [
+    REPLICA,
+    "this.#log.producers.expire(this.#clock.monotonicMs());",
+    "",
+  ]),
+  mutant("operations: a live voter is removed before its successor is added", "cluster-members", [
+    "src/raft/membership_change.ts",
+    "const dead = others.find(isDown);",
+    "const dead = others[0];",
   ]),
   mutant("a vote is sent before it is persisted", "replicas", [
     DRIVER,

@@ -63,7 +63,10 @@ export class ClusterWorld extends HostsRun {
     const names = Array.from({ length: configuration.nodes }, (_, at) => `n${at + 1}`);
     this.hosts = names.map((name) => new NodeHost(this, name, names));
     const limits = random.stream("limits");
-    if (this.hasFault(FULL_QUEUE)) this.#lower(LIMITS, { peerUnsentBytesMax: limits.pick([300, 4_000]) });
+    if (this.hasFault(FULL_QUEUE)) {
+      const [peerUnsentBytesMax, peerBacklogBytesMax] = limits.pick([[300, 1_000_000], [4_000, 16_000]] as const);
+      this.#lower(LIMITS, { peerUnsentBytesMax, peerBacklogBytesMax });
+    }
     if (this.changesMembers && limits.chance(1, 2)) this.trimMetadataOften();
   }
 
@@ -122,7 +125,8 @@ export class ClusterWorld extends HostsRun {
     if (scheduler.nowUs < this.#nextCheckUs) return;
     this.#nextCheckUs = scheduler.nowUs + CHECK_INTERVAL_US;
     for (const { name, broker } of hosts) {
-      if (broker === null) continue;
+      // A node that waits for a snapshot reports offset 0, which makes no claim about the topics that it still has.
+      if (broker === null || broker.metadataOffset === 0) continue;
       const isEqual = this.#convergence.observe(name, broker.metadataOffset, topicsOf(broker));
       probes.sometimes("two nodes had equal metadata", isEqual);
     }
