@@ -18,6 +18,8 @@ import { TopicAdmin } from "./topic_admin.ts";
 const DAYS = 42;
 const DAY_MS = 86_400_000;
 const LEADER_CHANGE_BYTES = 104;
+/** Producers expire after a day, and a partition has at most two per day. */
+const PRODUCERS_MAX = 4;
 const CHECK_MS = 1_000;
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 
@@ -27,7 +29,7 @@ export class WeeksWorld extends ClusterWorld {
 
   override get settings(): Partial<Settings> {
     const checks = { retentionCheckMs: CHECK_MS, compactionCheckMs: CHECK_MS, offsetsExpiryCheckMs: CHECK_MS };
-    return { ...checks, offsetsRetentionMinutes: 1_440 };
+    return { ...checks, offsetsRetentionMinutes: 1_440, lsmMemtableBytes: 4_096 };
   }
 
   override async run(): Promise<void> {
@@ -44,6 +46,7 @@ export class WeeksWorld extends ClusterWorld {
       await this.#work(day);
       await this.sleep(CHECK_MS);
       growth.observe(this.hosts.flatMap(sizesOf));
+      for (const host of this.hosts) if (host !== restarted) this.#checkProducers(host);
       if (random.chance(1, 8) && this.decides(`restart ${day}`, restarted.name)) restarted.kill();
       this.scheduler.skip(DAY_MS * 1_000);
       restarted.start();
@@ -51,6 +54,15 @@ export class WeeksWorld extends ClusterWorld {
     }
     growth.check();
     this.isDone = true;
+  }
+
+  /** Leaders change every night, so a leak that only followers have would not show as a trend. */
+  #checkProducers({ name, replicas }: NodeHost): void {
+    for (const { place: { topic }, log: { producers: { size } } } of replicas.values()) {
+      if (size > PRODUCERS_MAX) {
+        this.violate("I57", `${name} tracks ${size} producers of ${topic}, most of them expired`);
+      }
+    }
   }
 
   async #work(day: number): Promise<void> {
