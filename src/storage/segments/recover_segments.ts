@@ -169,6 +169,7 @@ class SegmentRecovery {
     if (this.#pointWasLost) await this.#location.guard?.onSuspectedLoss();
     await this.#loadEpochs();
     await this.#replay();
+    if (!this.#trusted.clean) await this.#segments.at(-1)!.indexes.truncateOffsetFile();
     await this.#rewriteKeptTail();
     this.startOffset = Math.min(this.#trusted.logStartOffset, this.endOffset);
     this.#excludeSegmentsBefore(this.startOffset);

@@ -355,6 +355,7 @@ export class Segment {
         return null;
       },
     );
+    await this.indexes.truncateOffsetFile();
     await ignoreDiskFull(() => this.indexes.store({ durable: false }));
   }
 

@@ -135,6 +135,23 @@ export class SegmentIndexes {
     this.#timeFile = afterTruncation(this.#timeFile, this.#times.count);
   }
 
+  /**
+   * Durably removes dropped entries from the `.index` file. Must precede the next advance of the recovery point, below
+   * which recovery would take them as proof of time entries that no longer exist. Needs no free space.
+   */
+  truncateOffsetFile(): Promise<void> {
+    return this.#mutex.run(async () => {
+      if (await this.#disk.status(this.path("index")) === null) return;
+      const opened = await this.#disk.open(this.path("index"), "write");
+      try {
+        await opened.truncate(this.#offsetFile.stored * OFFSET_INDEX_ENTRY_BYTES);
+        await opened.sync();
+      } finally {
+        await opened.close();
+      }
+    });
+  }
+
   /** Adds the final time entry, as Kafka does when a segment is sealed or closed. */
   appendFinalTimeEntry(largest: { readonly timestamp: TimestampMs; readonly lastOffset: Offset }): void {
     this.#times.maybeAppend(largest.timestamp, largest.lastOffset);

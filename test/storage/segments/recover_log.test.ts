@@ -1,8 +1,23 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
+import type { PartitionLog } from "../../../src/storage/partition_log.ts";
+import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
+import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, DIRECTORY, newLog, openLog, readAll, segmentPath, settled, store, textOf } from "../log_fixture.ts";
+import {
+  batchOf,
+  DIRECTORY,
+  locationOf,
+  newLog,
+  openLog,
+  readAll,
+  segmentPath,
+  SETTINGS,
+  settled,
+  store,
+  textOf,
+} from "../log_fixture.ts";
 
 const SMALL = { segmentBytes: 600, indexIntervalBytes: 100 };
 const RECOVERY_POINT = `${DIRECTORY}/recovery-point`;
@@ -177,6 +192,40 @@ test("recovery: timestamp lookups stay correct if the time index is empty, trunc
     }
     assert.equal(await log.batchForTimestamp(1_700_000_000_020, 20), null);
   }
+});
+
+/** Stores batches of equal size with these timestamps. */
+async function storeWithTimestamps(log: PartitionLog, timestamps: readonly number[]): Promise<void> {
+  for (const timestamp of timestamps) await store(log, batchOf(0, { timestamp }));
+}
+
+/** Advances the recovery point to the log end, cuts the power, and looks up a timestamp. */
+async function lookUpAfterPowerLoss(disk: FaultyDisk, log: PartitionLog, timestamp: number) {
+  log.commitTo(log.endOffset);
+  await settled(log);
+  const { storage } = await openSegmentLog(locationOf(disk.crash("lost")), SETTINGS, new TailCacheBudget(0));
+  return (await storage.batchForTimestamp(timestamp, 0, log.endOffset))?.baseOffset;
+}
+
+test("recovery: dropped offset index entries do not return when the recovery point passes them", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, {}, undefined, false);
+  await storeWithTimestamps(log, [10, 90, 20, 30, 40]);
+  await log.close();
+  // A power loss interrupted a truncation, of which only the change to the time index was durable.
+  const image = disk.crash("kill");
+  image.put(segmentPath(0, "timeindex"), new Uint8Array(0));
+  assert.equal(await lookUpAfterPowerLoss(image, (await openLog(image)).log, 90), 1);
+});
+
+test("recovery: offset index entries that a truncation dropped do not return after a power loss", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, { segmentBytes: 8 * batchOf(0).sizeBytes }, undefined, false);
+  // The ninth batch rolls the segment, which syncs its indexes.
+  await storeWithTimestamps(log, Array(9).fill(10));
+  log.truncateFrom(4);
+  await storeWithTimestamps(log, [90, 20, 30, 40]);
+  assert.equal(await lookUpAfterPowerLoss(disk, log, 90), 4);
 });
 
 test("recovery: rebuilds a missing or invalid leader epoch checkpoint from the batches", async () => {
