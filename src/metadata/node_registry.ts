@@ -225,13 +225,17 @@ export class NodeRegistry {
   abandonReplacement(id: NodeId, successor: NodeId): Promise<void> {
     return this.#change(async () => {
       if (this.replacements.successorOf(id) !== successor) return;
-      // Replicas that have already moved must move back before the node is ready.
-      const others = this.standby.includes(successor) ? [] : [successor];
-      const predecessors = [...this.replacements.predecessorsOf(successor), ...others];
+      // Every node that has taken over from `id` leaves, and `id` is not ready until its replicas have moved back. It
+      // must never be linked to a node that stays, because that would put it on standby.
+      const others = this.replacements.predecessorsOf(successor).filter((each) => each !== id);
+      const leaves = [successor, ...others.filter((each) => this.#leaving.has(id) && each > id)];
+      const drains = (each: NodeId): boolean => leaves.includes(each) || this.#leaving.has(each);
       await this.#options.metadata.append([
         nodeRecord(this.#mustGet(id)),
-        { type: "node_leaves", id: successor },
-        ...predecessors.map((each) => replacementRecord(each, each === id ? null : id)),
+        replacementRecord(id, null),
+        ...leaves.map((each) => ({ type: "node_leaves", id: each })),
+        ...others.map((each) => replacementRecord(each, drains(each) ? id : null)),
+        ...this.standby.includes(successor) ? [] : [replacementRecord(successor, id)],
       ]);
       this.#options.log?.(
         "info",
@@ -251,8 +255,15 @@ export class NodeRegistry {
     });
   }
 
-  /** Permanently removes nodes that no longer have a replica or a vote. Their connections are rejected from then on. */
-  async forget(ids: readonly NodeId[]): Promise<void> {
+  /**
+   * Permanently removes the leaving nodes that no longer have a replica or a vote. Their connections are rejected from
+   * then on.
+   */
+  completeRemovals(isDrained: (id: NodeId) => boolean): Promise<void> {
+    return this.#change(() => this.#forget(this.leaving.filter(isDrained)));
+  }
+
+  async #forget(ids: readonly NodeId[]): Promise<void> {
     if (ids.length === 0) return;
     const lines = ids.map((id) => {
       const successor = this.replacements.successorOf(id);
@@ -262,10 +273,14 @@ export class NodeRegistry {
     for (const line of lines) this.#options.log?.("info", line);
   }
 
-  /** Removes all other nodes after they were lost. The survivors remain, even if they were leaving or removed. */
+  /** Removes all other nodes after they were lost. The survivors become ordinary nodes, whatever their state was. */
   async keepOnly(survivors: readonly InitialVoter[]): Promise<void> {
-    await this.#options.metadata.append(survivors.map(nodeRecord));
-    await this.forget(this.ids.filter((id) => survivors.every((survivor) => survivor.id !== id)));
+    const replaced = this.ids.filter((id) => this.replacements.successorOf(id) !== null);
+    await this.#options.metadata.append([
+      ...survivors.map(nodeRecord),
+      ...replaced.map((id) => replacementRecord(id, null)),
+    ]);
+    await this.#forget(this.ids.filter((id) => survivors.every((survivor) => survivor.id !== id)));
   }
 
   /** Assigns an id to a joining node. Idempotent: a node that retries after a lost response receives the same id. */

@@ -167,3 +167,18 @@ deepTest("a recovery with several survivors can be repeated after a power loss a
     }
   }
 });
+
+deepTest("a node and its successor can both be survivors", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap(listOf(3));
+  await createTopics(world, nodes[1], { orders: [1, 2, 3] });
+  const n8 = await world.stop(nodes[3]);
+  const successor = world.launch("n3", listOf(3));
+  await world.pass(4_000);
+  await world.done(nodes[1].broker.placement.removeNode(3));
+  await world.until(() => replicasOf(successor, "orders") === "1,2,4");
+  const [n3] = [successor, nodes[1], nodes[2]].map((node) => world.crash(node));
+  const [node] = await recoverTogether(world, { n3: n3!, n8 }) as [OperatedNode];
+  // The partition had already left node 3. A successor on standby would be drained instead.
+  assert.deepEqual([replicasOf(node, "orders"), await world.read(node, "orders")], ["4", ["old"]]);
+});

@@ -240,7 +240,7 @@ export class NodeController {
       await nodes.racks.store(nodes.ids);
       await this.#mutex.run(async () => {
         await this.#reconcileReplacements();
-        await nodes.forget(nodes.leaving.filter((node) => this.#removalObstacles(node).length === 0));
+        await nodes.completeRemovals((node) => this.#removalObstacles(node).length === 0);
         await this.#startReassignments(requiredReassignments(this.#layout));
       });
       await this.#startReassignments(internalRackReassignments(this.#layout));

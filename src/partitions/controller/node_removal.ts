@@ -2,6 +2,7 @@
 import { type NodeId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ReplicaProblem } from "../../metadata/cluster_status.ts";
+import { isInternalTopic } from "../../metadata/internal_topics.ts";
 import { isMovable, type Layout, validateNodeRemoval } from "./reassignment_planner.ts";
 
 interface PartitionLayout {
@@ -11,6 +12,7 @@ interface PartitionLayout {
   readonly before: readonly NodeId[] | null;
   readonly leader: NodeId | null;
   readonly isMovable: boolean;
+  readonly isInternal: boolean;
 }
 
 /**
@@ -37,6 +39,9 @@ export function drainObstacles(node: NodeId, layout: Layout, problems: readonly 
   const reasonOf = (partition: PartitionLayout): string => {
     if (partition.leader === null) return "have no leader";
     if (!partition.isMovable) return "cannot be reassigned until their topic has durability=fsync";
+    if (!partition.isInternal && partition.nodes.length > layout.staying.length) {
+      return `have more replicas than the ${layout.staying.length} remaining node(s), so a node must be added`;
+    }
     const down = added(partition).find((id) => !layout.isUp(id));
     if (down !== undefined) return `cannot be copied to node ${down}, which is down`;
     const problem = problemsOf.get(partition.name)?.find((each) => added(partition).includes(each.node));
@@ -55,6 +60,7 @@ function partitionsOf({ topics }: Layout): PartitionLayout[] {
       before: topic.entry.moves.get(partition) ?? null,
       leader: topic.replicas[partition]!.leader,
       isMovable: isMovable(topic),
+      isInternal: isInternalTopic(topic.entry.name),
     }))
   );
 }

@@ -25,6 +25,7 @@ export function isMovable({ settings }: Topic): boolean {
 /**
  * Returns the reassignments that the controller starts automatically: those that raise a topic to its target
  * replication factor, and those that drain leaving nodes. Partitions without a leader are skipped until they have one.
+ * So are those with more replicas than nodes remain, which happens if a topic is created while a removal is committed.
  */
 export function requiredReassignments(layout: Layout): OngoingReassignment[] {
   const { topics, staying, isUp, rackOf } = layout;
@@ -38,7 +39,8 @@ export function requiredReassignments(layout: Layout): OngoingReassignment[] {
           : Math.min(growsTo, staying.length === 2 ? 1 : staying.length);
         const isSatisfied = nodes.length >= replicasMin && nodes.every((node) => staying.includes(node));
         if (isSatisfied || localReplicas[partition]!.leader === null) return [];
-        return [{ topic, partition, nodes, replicas: isInternal ? replicasMin : Math.max(replicasMin, nodes.length) }];
+        const replicas = isInternal ? replicasMin : Math.max(replicasMin, nodes.length);
+        return replicas > staying.length ? [] : [{ topic, partition, nodes, replicas }];
       });
     },
   );

@@ -166,6 +166,12 @@ export class TopicChangeValidator {
 
   #place(partitions: number, replicas: number): NodeId[][] {
     const member = this.#options.member!;
+    if (partitions === 0) return [];
+    if (replicas > member.nodes.length) {
+      const detail = `Cannot add partitions with ${replicas} replicas: only ${member.nodes.length} node(s) can hold ` +
+        "replicas. Add a node, or cancel the removal that is in progress";
+      throw new SentinelError("invalid_replication_factor", detail);
+    }
     const placed = [...this.#table.entries()].flatMap(({ assignment }) => assignment ?? []);
     const loads = loadsOf(member.nodes, (id) => member.view.isUp(id), placed, (id) => member.rackOf(id));
     return placeReplicas(partitions, replicas, loads);
