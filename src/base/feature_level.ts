@@ -18,6 +18,7 @@ export const FEATURES = {
   dynamicBrokerConfigs: 1,
   largeMessageLimit: 1,
   metadataObservers: 1,
+  nodeFencing: 1,
   nodeReplacement: 1,
   racks: 1,
   reassignmentThrottle: 1,

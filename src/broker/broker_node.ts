@@ -294,7 +294,10 @@ export class BrokerNode {
     if (relayed !== null && relayed.epoch >= replica.epoch) return relayed.node;
     // A new or offline replica does not know its leader, but leaders also announce themselves to every node.
     const announced = this.member?.view.leaderOf(topic.entry.topicId, partition) ?? null;
-    return announced !== null && announced.epoch > replica.epoch ? announced.node : null;
+    if (announced === null) return null;
+    // A failed replica stays in the epoch in which it failed, which is usually still the leader's.
+    const isFailedFollower = replica.failure !== null && announced.node !== this.id;
+    return isFailedFollower || announced.epoch > replica.epoch ? announced.node : null;
   }
 
   readonly leaderOfReplica = ({ topic, partition }: Replica): NodeId | null => this.leaderOf(topic, partition);

@@ -8,7 +8,8 @@
  *    learners. The node with the most complete metadata log also records the new assignments and removes the lost nodes.
  *
  * A single survivor needs no first step. If the metadata log has kept its quorum, nodes can instead be recovered one at
- * a time by naming the lost nodes, which covers only the partitions that have exactly one voter left.
+ * a time by naming the lost nodes, which covers only the partitions that have exactly one voter left. The lost nodes
+ * must have been fenced first, because they could otherwise return and form a second quorum of those partitions.
  */
 import { SentinelError } from "../base/errors.ts";
 import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
@@ -311,9 +312,17 @@ function partialPlan(
       return [{ topic, partition, group: partitionName(topicId, partition), candidates }];
     })
   );
-  const mine = damaged.filter(({ candidates }) => String(candidates) === String(node));
+  const recoverable = damaged.filter(({ candidates }) => String(candidates) === String(node));
+  const isFenced = lost.every((id) => storage.nodes!.isFenced(id));
+  // Fencing needs a controller, whose election may be waiting for this command to accept a suspect metadata replica.
+  if (recoverable.length > 0 && !isFenced && storage.state.get(METADATA_GROUP)?.integrity !== "suspect") {
+    const detail = "The lost nodes must be fenced first, so that they cannot return and accept writes. Start this node, " +
+      `run "sentinel cluster fence ${lost.join(" ")}", and stop it again`;
+    throw new SentinelError("invalid_parameter", detail);
+  }
+  const mine = isFenced ? recoverable : [];
   const partitions = mine.map(({ topic, partition, group }) => ({ topic, partition, kept: keptOf(logs[group]), node }));
-  const skipped = damaged.filter(({ candidates }) => candidates.length !== 1)
+  const skipped = damaged.filter((each) => each.candidates.length !== 1 || (!isFenced && recoverable.includes(each)))
     .map(({ topic, partition }) => partitionName(topic, partition));
   const isListComplete = storage.metadata.uncommittedRecords === 0;
   const plan = { clusterId, node, lost, survivors: [], isListComplete, partitions, skipped };

@@ -67,6 +67,7 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof clusterFlags>>> = {
     status: STATUS_FLAGS,
     remove: [...CONNECTION, "throttle", "cancel"],
     balance: [...CONNECTION, "dryRun", "throttle"],
+    fence: CONNECTION,
     recover: ["data", "prepare", "survivors", "unsafe"],
   },
 };
@@ -84,7 +85,8 @@ that have already moved stay where they are.
 "recover" runs on a stopped node after a permanent loss of quorum. It only reports what could be
 lost unless you add --unsafe. If several nodes survive, run it with --prepare on each, collect the
 output in one file, and run it with --survivors on each. With node IDs, it recovers only the
-partitions whose other replicas were all on those nodes.
+partitions whose other replicas were all on those nodes. Those nodes must first be declared lost with
+"fence", which cannot be undone.
 
 Usage:
   sentinel cluster [command] [flags]
@@ -93,6 +95,7 @@ Commands:
   status              Show the nodes and under-replicated partitions (default)
   remove NODE...      Reassign the replicas of these nodes, then remove the nodes
   balance             Spread partitions evenly, for example after adding nodes
+  fence NODE...       Reject these lost nodes permanently, before "recover NODE..."
   recover [NODE...]   Force a stopped node to continue without the lost nodes
 
 Examples:
@@ -122,6 +125,7 @@ const ACTIONS = new Map<string, Action>([
   ["status", { takesNodes: false, failure: "Failed to get the cluster status", run: status }],
   ["remove", { takesNodes: true, failure: "Failed to remove the node", run: remove }],
   ["balance", { takesNodes: false, failure: "Failed to balance", run: balance }],
+  ["fence", { takesNodes: true, failure: "Failed to fence the node", run: fence }],
   ["recover", { takesNodes: true, failure: "Failed to recover", run: recoverCluster }],
 ]);
 
@@ -241,6 +245,19 @@ function cancelRemoval(context: CommandContext, flags: ClusterFlags, nodes: read
     for (const node of nodes) {
       await client.placement.cancelRemoval(node);
       context.output.line(`Node ${node} stays in the cluster. Run "sentinel cluster balance" to move replicas back`);
+    }
+    return EXIT_DONE;
+  });
+}
+
+async function fence(context: CommandContext, flags: ClusterFlags, nodes: readonly NodeId[]): Promise<number> {
+  if (nodes.length === 0) {
+    return await usageError(context, "Error: cluster fence requires a node ID, as in: sentinel cluster fence 4 5");
+  }
+  return await withClient(context, flags, async (client) => {
+    for (const node of nodes) {
+      await client.placement.fenceNode(node);
+      context.output.line(`Fenced node ${node}: its data directory can no longer rejoin the cluster`);
     }
     return EXIT_DONE;
   });

@@ -118,12 +118,13 @@ export class ClusterMember {
     return this.#nodes;
   }
 
-  /** Updates the cluster membership after a node has joined or been removed. See `NodeRegistry.standby`. */
+  /** Updates the cluster membership after a node has joined, or been fenced or removed. See `NodeRegistry.standby`. */
   setNodes(
     nodes: readonly PeerAddress[],
     leaving: readonly NodeId[],
     removed: readonly NodeId[],
     standby: readonly NodeId[] = [],
+    fenced: readonly NodeId[] = [],
   ): void {
     this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id) && !standby.includes(id));
     this.#removed = [...leaving, ...removed];
@@ -134,7 +135,7 @@ export class ClusterMember {
     this.view.forgetNodes(removed);
     this.#driver.forgetNodes(removed);
     this.clusterClock.setOthers(others.map(({ id }) => id));
-    this.#cluster.setNodes(nodes, removed);
+    this.#cluster.setNodes(nodes.filter(({ id }) => !fenced.includes(id)), [...removed, ...fenced]);
   }
 
   /** The node's `--rack`, or null if it has none or it is not known yet. For a node that is down, its last rack. */

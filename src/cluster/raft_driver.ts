@@ -635,7 +635,9 @@ class GroupMember implements CommitPolicy {
       if (!(thrown instanceof AssertionError)) throw thrown;
       this.#storeLater({ integrity: this.#stored.integrity ?? "suspect" });
       const detail =
-        `The replica of ${this.#name} is offline because a replication invariant failed: ${thrown.message}`;
+        `The replica of ${this.#name} is offline because a replication invariant failed: ${thrown.message}. ` +
+        "Its log may be the correct one, so compare the replicas with sentinel log dump. To rebuild it from the " +
+        "leader, stop the node and move the partition's directory out of the data directory";
       this.#goOffline(new SentinelError("internal", detail, { cause: thrown }));
     }
   }

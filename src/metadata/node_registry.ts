@@ -43,6 +43,8 @@ export class NodeRegistry {
   readonly #removed = new Set<NodeId>();
   /** Nodes that will be removed once they have no replicas and no vote. */
   readonly #leaving = new Set<NodeId>();
+  /** Nodes that were declared lost. They are rejected like removed nodes, but may still have replicas and a vote. */
+  readonly #fenced = new Set<NodeId>();
   readonly #mutex = new Mutex();
   readonly #levels: FeatureLevels;
   /** True from the start of a snapshot until its first node record. */
@@ -70,6 +72,10 @@ export class NodeRegistry {
 
   get leaving(): NodeId[] {
     return [...this.#leaving];
+  }
+
+  isFenced(id: NodeId): boolean {
+    return this.#fenced.has(id);
   }
 
   /**
@@ -138,6 +144,7 @@ export class NodeRegistry {
       this.#nodes.clear();
       this.#leaving.clear();
       this.#removed.clear();
+      this.#fenced.clear();
     }
     this.#isResetPending = false;
     this.#isChanged = true;
@@ -145,7 +152,10 @@ export class NodeRegistry {
     if (record.type === "node_address") {
       if (this.#nodes.has(id)) this.#nodes.set(id, { ...this.#nodes.get(id)!, address: nodeOf(record).address });
     } else if (record.type === "node_leaves") this.#leaving.add(id);
+    else if (record.type === "node_fenced") this.#fenced.add(id);
+    else if (record.type === "node_unfenced") this.#fenced.delete(id);
     else if (record.type === "node_gone") {
+      this.#fenced.delete(id);
       this.#leaving.delete(id);
       this.#nodes.delete(id);
       this.#removed.add(id);
@@ -161,7 +171,7 @@ export class NodeRegistry {
   /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
   validate(record: MetadataRecord): boolean {
     if (record.type === "node" || record.type === "node_address") nodeOf(record);
-    else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
+    else if (["node_leaves", "node_gone", "node_fenced", "node_unfenced"].includes(record.type)) idOf(record);
     else return [this.#levels, this.racks, this.throttle, this.replacements].some((table) => table.validate(record));
     return true;
   }
@@ -174,6 +184,7 @@ export class NodeRegistry {
       ...this.throttle.snapshot(),
       ...[...this.#nodes.values()].map(nodeRecord),
       ...this.leaving.map((id) => ({ type: "node_leaves", id })),
+      ...[...this.#fenced].map((id) => ({ type: "node_fenced", id })),
       ...[...this.#removed].map((id) => ({ type: "node_gone", id })),
       ...this.replacements.snapshot(),
     ];
@@ -185,7 +196,8 @@ export class NodeRegistry {
     this.#isResetPending = false;
     if (!this.#isChanged) return;
     this.#isChanged = false;
-    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#removed], this.standby);
+    const { leaving, standby } = this;
+    this.#options.member.setNodes([...this.#nodes.values()], leaving, [...this.#removed], standby, [...this.#fenced]);
     this.onChange();
   }
 
@@ -202,6 +214,22 @@ export class NodeRegistry {
       const successor = this.replacements.successorOf(id);
       const action = successor === null ? `Removing node ${id}` : `Replacing node ${id} with node ${successor}`;
       this.#options.log?.("info", `${action}: its replicas are being reassigned`);
+    });
+  }
+
+  /** Rejects a node that is down from now on. Does nothing if it is already fenced or removed. */
+  fence(id: NodeId): Promise<void> {
+    return this.#change(async () => {
+      if (this.#fenced.has(id) || this.#removed.has(id)) return;
+      const { member, metadata, log } = this.#options;
+      this.#mustGet(id);
+      this.requireFeature("nodeFencing", `fence node ${id}`);
+      if (member.view.isUp(id)) {
+        const detail = `Node ${id} cannot be fenced because it is up. To remove it, run: sentinel cluster remove ${id}`;
+        throw new SentinelError("invalid_parameter", detail);
+      }
+      await metadata.append([{ type: "node_fenced", id }]);
+      log?.("warn", `Node ${id} was fenced: its data directory can no longer rejoin the cluster`);
     });
   }
 
@@ -279,6 +307,7 @@ export class NodeRegistry {
     await this.#options.metadata.append([
       ...survivors.map(nodeRecord),
       ...replaced.map((id) => replacementRecord(id, null)),
+      ...survivors.filter(({ id }) => this.#fenced.has(id)).map(({ id }) => ({ type: "node_unfenced", id })),
     ]);
     await this.#forget(this.ids.filter((id) => survivors.every((survivor) => survivor.id !== id)));
   }

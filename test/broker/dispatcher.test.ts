@@ -16,7 +16,7 @@ const words = (text: string): string[] => text.trim().split(/\s+/);
 const RPC_NAMES = words(`
   admitNode allocateProducerId alterBrokerConfig alterQuotas alterTopic append appendBarrier appendBatch cancelRemoval changeLeases
   committedProducer createAcls createToken createTopic deleteAcls deleteRecordsBefore deleteTopic describeProducers
-  describeQuorum electPreferred fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
+  describeQuorum electPreferred fenceNode fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
   listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
   setPasswords takeLeases throttleReassignments waitForLeaders

@@ -148,7 +148,7 @@ deepTest(
     await world.remove(fresh, 2);
     await world.ready(fresh);
     assert.deepEqual([replicasOf(fresh, "orders"), replicasOf(fresh, OFFSETS_TOPIC)], ["1,3,4", "1,3,4"]);
-    assert.match(await failureOf(world, world.launch("n5", THREE, disk)), /^Node 2 was removed .* Empty the directory/);
+    assert.match(await failureOf(world, world.launch("n5", THREE, disk)), /^Node 2 was removed .* To join again/);
     world.crash(nodes[1]);
     await world.pass(SETTLE_MS);
     await world.send(fresh, "later", "one");
@@ -340,6 +340,7 @@ deepTest("unsafe recovery after losing two of five nodes affects only the partit
   await world.pass(SETTLE_MS);
   assert.equal(nodes[1].broker.describeTopic("orders")!.partitions[0]!.leader, null);
   await assert.rejects(world.remove(nodes[1], 4), /orders-0 has no quorum without nodes 4, 5/);
+  for (const id of [4, 5]) await world.done(nodes[1].broker.placement.fenceNode(id));
   const process = world.process("n3", await world.stop(nodes[3]));
   await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /the metadata log has no quorum/);
   const plan = await world.done(world.recover(process, [4, 5]));

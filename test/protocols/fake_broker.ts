@@ -78,6 +78,7 @@ export class FakeBroker implements BrokerApi {
     throttle: async () => {},
     removeNode: async () => {},
     cancelRemoval: async () => {},
+    fenceNode: async () => {},
     balance: async () => [],
     describeQuorum: async () => ({ leader: 1, epoch: 0, highWatermark: 0, voters: [], observers: [] }),
     status: async () => ({

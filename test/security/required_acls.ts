@@ -112,6 +112,7 @@ export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   clusterStatus: ["describe cluster"],
   removeNode: ["alter cluster"],
   cancelRemoval: ["alter cluster"],
+  fenceNode: ["alter cluster"],
   balance: ["alter cluster"],
 };
 

@@ -175,6 +175,7 @@ const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   clusterStatus: {},
   removeNode: { node: 2 },
   cancelRemoval: { node: 2 },
+  fenceNode: { node: 2 },
   balance: {},
 };
 

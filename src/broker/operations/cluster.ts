@@ -249,6 +249,24 @@ export const PLACEMENT_OPERATIONS = {
     awaitMetadata: "this_node",
   }),
 
+  /**
+   * Declares a node lost, so that the cluster rejects it permanently even though it still has replicas. Fails with
+   * `invalid_parameter` if the node is up.
+   */
+  fenceNode: operation({
+    handle: async ({ nodeRegistry }: BrokerNode, id: NodeId): Promise<void> => {
+      if (nodeRegistry === null) {
+        throw new SentinelError("invalid_parameter", "Cannot fence a node: this broker is not part of a cluster");
+      }
+      await nodeRegistry.fence(id);
+    },
+    acl: onCluster("alter"),
+    route: "controller",
+    rpcName: "fenceNode",
+    idempotent: true,
+    awaitMetadata: "all_nodes",
+  }),
+
   /** Returns the reassignments that spread partitions evenly over the nodes, and starts them unless it is a dry run. */
   balance: operation({
     handle: async (node: BrokerNode, isDryRun: boolean): Promise<readonly OngoingReassignment[]> => {
@@ -471,7 +489,10 @@ async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
   });
   // The status does not cover topics that were created or deleted during the request.
   const groups = requiredGroups(node).filter(({ group }) => known.has(group));
-  const voters = node.metadata.members?.voters.map((voter) => voter.node) ?? [node.id];
+  const local = node.metadata.members?.voters.map((voter) => voter.node) ?? [node.id];
+  // An observer does not know the initial voters, which are not in the log.
+  const reported = [...reports.values()].flatMap(({ led }) => led).find(({ group }) => group === METADATA_TOPIC);
+  const voters = local.length > 0 ? local : reported?.voters ?? [];
   return {
     ...view,
     voters,

@@ -165,6 +165,11 @@ export class ClusterAdmin {
     await this.#request("cancelRemoval", { node }, emptyReply, LIMITS.forwardTimeoutMs);
   }
 
+  /** Declares a node lost, so that it can never rejoin. Rejects with `invalid_parameter` if it is up. */
+  async fenceNode(node: NodeId): Promise<void> {
+    await this.#request("fenceNode", { node }, emptyReply, LIMITS.forwardTimeoutMs);
+  }
+
   /** Returns the reassignments that balance the partitions, and starts them unless `dryRun` is true. */
   async balance(dryRun: boolean, throttle?: number): Promise<BalanceReply["moves"]> {
     return (await this.#request("balance", { dryRun, throttle }, balanceReply, LIMITS.forwardTimeoutMs)).moves;

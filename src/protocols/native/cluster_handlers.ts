@@ -104,6 +104,11 @@ export async function handleCancelRemoval({ broker }: HandlerContext, payload: U
   return {};
 }
 
+export async function handleFenceNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.placement.fenceNode(readPayload(payload, removeNodeRequest).node);
+  return {};
+}
+
 export async function handleBalance({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { dryRun, throttle } = readPayload(payload, balanceRequest);
   if (throttle !== undefined && !dryRun) await broker.placement.throttle(throttle);

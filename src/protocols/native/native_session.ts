@@ -9,6 +9,7 @@ import {
   handleBalance,
   handleCancelRemoval,
   handleClusterStatus,
+  handleFenceNode,
   handleHello,
   handleMetadata,
   handleOffsets,
@@ -190,6 +191,8 @@ export class NativeSession {
         return handleRemoveNode(context, payload);
       case "cancelRemoval":
         return handleCancelRemoval(context, payload);
+      case "fenceNode":
+        return handleFenceNode(context, payload);
       case "balance":
         return handleBalance(context, payload);
       case "getByKey":

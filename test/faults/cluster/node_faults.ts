@@ -267,7 +267,7 @@ export const ADD_AND_REMOVE: NodeFault = {
     );
     await command(`cluster remove ${await idOf(node)} -broker ${node.address}`);
     assert.equal((await node.process.stop({ signalSent: true })).code, EXIT_REMOVED);
-    await assert.rejects(node.start(), /was removed from cluster \S+ Empty the directory/);
+    await assert.rejects(node.start(), /was removed from cluster \S+ To join again/);
     cluster.nodes = cluster.nodes.filter((each) => each !== node);
     await waitForFullReplication(injection);
   },

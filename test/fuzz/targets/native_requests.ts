@@ -156,6 +156,7 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
   clusterStatus: {},
   removeNode: { node: (random) => random.below(4) },
   cancelRemoval: { node: (random) => random.below(4) },
+  fenceNode: { node: (random) => random.below(4) },
   balance: { dryRun: (random) => random.pick([true, false]) },
 };
 const NAMES = Object.keys(FIELDS) as MessageName[];
@@ -198,6 +199,7 @@ const SCHEMAS = {
   clusterStatus: placement.clusterStatusRequest,
   removeNode: placement.removeNodeRequest,
   cancelRemoval: placement.removeNodeRequest,
+  fenceNode: placement.removeNodeRequest,
   balance: placement.balanceRequest,
 } as const;
 

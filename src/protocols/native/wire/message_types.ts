@@ -42,6 +42,7 @@ export const MESSAGE_TYPES = {
   removeNode: 0x5341,
   balance: 0x5342,
   cancelRemoval: 0x5343,
+  fenceNode: 0x5344,
 } as const;
 
 export type MessageName = keyof typeof MESSAGE_TYPES;
