@@ -316,7 +316,8 @@ function partialPlan(
   const isFenced = lost.every((id) => storage.nodes!.isFenced(id));
   // Fencing needs a controller, whose election may be waiting for this command to accept a suspect metadata replica.
   if (recoverable.length > 0 && !isFenced && storage.state.get(METADATA_GROUP)?.integrity !== "suspect") {
-    const detail = "The lost nodes must be fenced first, so that they cannot return and accept writes. Start this node, " +
+    const detail =
+      "The lost nodes must be fenced first, so that they cannot return and accept writes. Start this node, " +
       `run "sentinel cluster fence ${lost.join(" ")}", and stop it again`;
     throw new SentinelError("invalid_parameter", detail);
   }

@@ -46,6 +46,8 @@ export class ClusterMember {
   readonly peers: Peers;
   /** The racks in the metadata log. `NodeRacks` maintains them; read them through `rackOf`. */
   readonly storedRacks = new Map<NodeId, string | null>();
+  /** Nodes that are still replacing another, and are removed if that one returns. `NodeRegistry` maintains them. */
+  successors: readonly NodeId[] = [];
   readonly #cluster: ClusterNode;
   readonly #driver: RaftDriver;
   readonly #clock: Clock;

@@ -197,6 +197,7 @@ export class NodeRegistry {
     if (!this.#isChanged) return;
     this.#isChanged = false;
     const { leaving, standby } = this;
+    this.#options.member.successors = this.ids.flatMap((id) => this.replacements.successorOf(id) ?? []);
     this.#options.member.setNodes([...this.#nodes.values()], leaving, [...this.#removed], standby, [...this.#fenced]);
     this.onChange();
   }

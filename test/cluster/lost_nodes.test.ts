@@ -51,7 +51,10 @@ deepTest("fenced nodes that were only cut off exit when the network heals, after
   const world = new OperatorFixture();
   const nodes = await world.bootstrap(FIVE);
   for (const one of ["n1", "n2", "n3"]) {
-    for (const other of ["n4", "n5"]) world.networks.block(one, other);
+    for (const other of ["n4", "n5"]) {
+      world.networks.block(one, other);
+      world.networks.block(other, one);
+    }
   }
   await world.pass(10_000);
   for (const id of [4, 5]) await world.done(nodes[1].broker.placement.fenceNode(id));
@@ -79,6 +82,14 @@ test("a node whose replica has violated an invariant forwards requests, and the 
   assert.equal(topic, "orders");
   assert.deepEqual(await world.read(nodes[node as 2 | 3], "orders"), ["old", "new"]);
   assert.match(detail, /invariant failed: the logs differ.*move the partition's directory/);
+});
+
+test("the status says why a node that has just stopped responding did not report its state", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap(THREE);
+  world.networks.block("n3", "n1");
+  const { unsafeReasons } = await world.done(nodes[1].broker.placement.status());
+  assert.match(unsafeReasons.join("\n"), /Node 3 did not report its state: (?!Internal error)/);
 });
 
 test("an observer reports the voters of the metadata log, even if they have never changed", async () => {

@@ -56,6 +56,21 @@ test("replacement: an empty node gets no replicas and is not ready until the del
   assert.match(log, /Node 4 \(n3:9094\) joined[^]*Replacing node 3 with node 4[^]*Node 3 was removed .* by node 4/);
 });
 
+test("replacement: no new partition depends on a node that is removed if the old directory returns", async () => {
+  const { world, nodes, empty } = await start(THREE, { autoReplace: false });
+  const { broker } = nodes[1];
+  world.crash(nodes[3]);
+  empty("n3");
+  await world.pass(4_000);
+  await world.done(broker.placement.throttle(1));
+  await world.done(broker.placement.removeNode(3));
+  for (const replicas of [1, 2]) {
+    await world.done(broker.createTopic(`new${replicas}`, { partitions: 3, replicas }));
+    const placed = broker.describeTopic(`new${replicas}`)!.partitions.flatMap((partition) => partition.replicas);
+    assert.deepEqual([[...new Set(placed)].sort(), broker.describeCluster().leaving], [[1, 2], [3]]);
+  }
+});
+
 deepTest("replacement: with --auto-replace=false, the empty node waits for cluster remove", async () => {
   const { world, nodes, empty } = await start(THREE, { ...SOON, autoReplace: false });
   world.crash(nodes[3]);

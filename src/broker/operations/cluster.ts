@@ -5,7 +5,7 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { METADATA_TOPIC } from "../../cluster/partition_store.ts";
-import type { JoiningNode } from "../../cluster/peers.ts";
+import { type JoiningNode, RpcError } from "../../cluster/peers.ts";
 import type {
   ClusterStatus,
   OngoingReassignment,
@@ -475,7 +475,7 @@ async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
     { nodes: [{ id: node.id, downMs: null, isLeaving: false }], viewAgeMs: 0 };
   const known = new Set(requiredGroups(node).map(({ group }) => group));
   const up = view.nodes.filter(({ downMs }) => downMs === null).map(({ id }) => id);
-  const results = await Promise.all(up.map((id) => requestReport(node, id).catch(asSentinelError)));
+  const results = await Promise.all(up.map((id) => requestReport(node, id).catch(asReportError)));
   const reports = new Map<NodeId, NodeReport>();
   const troubles = results.flatMap((result, at) => {
     const id = up[at]!;
@@ -505,6 +505,10 @@ async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
     troubles,
     ...assessStopSafety(groups, reports, unknowns),
   };
+}
+
+function asReportError(thrown: unknown): SentinelError {
+  return thrown instanceof RpcError ? new SentinelError("timed_out", thrown.message) : asSentinelError(thrown);
 }
 
 async function requestReport(node: BrokerNode, id: NodeId): Promise<NodeReport> {

@@ -30,7 +30,7 @@ import { replicaOf, type Topic } from "../topic_registry.ts";
 export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
   /** Null on a standalone broker. */
-  readonly member: Pick<ClusterMember, "nodes" | "view" | "rackOf"> | null;
+  readonly member: Pick<ClusterMember, "nodes" | "successors" | "view" | "rackOf"> | null;
   readonly random: Random;
   readonly configDefaults: TopicConfigDefaults;
   /** The partition count used when a request specifies none. */
@@ -173,7 +173,9 @@ export class TopicChangeValidator {
       throw new SentinelError("invalid_replication_factor", detail);
     }
     const placed = [...this.#table.entries()].flatMap(({ assignment }) => assignment ?? []);
-    const loads = loadsOf(member.nodes, (id) => member.view.isUp(id), placed, (id) => member.rackOf(id));
+    // A successor can still disappear, so no quorum should depend on it.
+    const isUp = (id: NodeId): boolean => member.view.isUp(id) && !member.successors.includes(id);
+    const loads = loadsOf(member.nodes, isUp, placed, (id) => member.rackOf(id));
     return placeReplicas(partitions, replicas, loads);
   }
 

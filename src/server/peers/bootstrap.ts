@@ -216,7 +216,8 @@ class Bootstrap {
 
   /** Tells the process to exit, and returns the message for the operator. */
   #reportRemoved(reason: string): string {
-    const message = `${reason}. To join again, start with an empty data directory. Keep ${this.#directory.path} until ` +
+    const message =
+      `${reason}. To join again, start with an empty data directory. Keep ${this.#directory.path} until ` +
       "you are sure that no records are missing, because sentinel cluster recover can still use it";
     this.#hooks.onRemoved?.(message);
     return message;
