@@ -629,7 +629,7 @@ export const LIMITS = {
   /** Nodes of a cluster. Every node keeps four connections with every other node. */
   clusterNodesMax: 100,
   /**
-   * Voters of a Raft group, and therefore replicas of a partition. A row of `node-state` has room for one more, which a
+   * Voters of a Raft group, and therefore replicas of a partition. An entry of `node-state` can hold one more, which a
    * reassignment needs. Below feature level 1 every node votes on the metadata log, so this also limits the nodes.
    */
   votersMax: 9,
@@ -710,7 +710,7 @@ export const LIMITS = {
   /** How often a node probes `--cluster` while it or a peer may have moved. Each probe costs a TLS handshake. */
   addressCheckMs: 2_000,
   /**
-   * A second process of a node is told to exit if the first one is still up after this long. It exceeds `peerUpMsMax`,
+   * A second process of a node must exit if the first one is still up after this long. It exceeds `peerUpMsMax`,
    * because a process that has lost power appears to be up for that long.
    */
   duplicateNodeMs: 6_000,

@@ -303,7 +303,7 @@ function partialPlan(
     const detail = `Without nodes ${lost.join(", ")} the metadata log has no quorum. ${PROCEDURE}`;
     throw new SentinelError("invalid_parameter", detail);
   }
-  const damaged = [...storage.topics.values()].flatMap(({ entry: { topicId, assignment, moves }, replicas }) =>
+  const withoutQuorum = [...storage.topics.values()].flatMap(({ entry: { topicId, assignment, moves }, replicas }) =>
     replicas.flatMap((replica) => {
       const { topic, partition } = replica;
       const [assigned, before, voters] = [assignment![partition]!, moves.get(partition), votersOf(replica)];
@@ -312,7 +312,7 @@ function partialPlan(
       return [{ topic, partition, group: partitionName(topicId, partition), candidates }];
     })
   );
-  const recoverable = damaged.filter(({ candidates }) => String(candidates) === String(node));
+  const recoverable = withoutQuorum.filter(({ candidates }) => String(candidates) === String(node));
   const isFenced = lost.every((id) => storage.nodes!.isFenced(id));
   // Fencing needs a controller, whose election may be waiting for this command to accept a suspect metadata replica.
   if (recoverable.length > 0 && !isFenced && storage.state.get(METADATA_GROUP)?.integrity !== "suspect") {
@@ -323,7 +323,9 @@ function partialPlan(
   }
   const mine = isFenced ? recoverable : [];
   const partitions = mine.map(({ topic, partition, group }) => ({ topic, partition, kept: keptOf(logs[group]), node }));
-  const skipped = damaged.filter((each) => each.candidates.length !== 1 || (!isFenced && recoverable.includes(each)))
+  const skipped = withoutQuorum.filter((each) =>
+    each.candidates.length !== 1 || (!isFenced && recoverable.includes(each))
+  )
     .map(({ topic, partition }) => partitionName(topic, partition));
   const isListComplete = storage.metadata.uncommittedRecords === 0;
   const plan = { clusterId, node, lost, survivors: [], isListComplete, partitions, skipped };

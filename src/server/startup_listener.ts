@@ -19,7 +19,7 @@ export class StartupListener {
   #listener: HttpListener | null = null;
   #certificate: CertificateFiles | null = null;
 
-  /** Does nothing on a standalone broker, or if the port is chosen at random and nobody could know it yet. */
+  /** Does nothing on a standalone broker, or if the port is chosen at random and no client could know it yet. */
   async listen(
     platform: Platform,
     settings: Settings,

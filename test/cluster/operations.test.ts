@@ -208,6 +208,7 @@ deepTest(
     await assert.rejects(world.done(nodes[1].broker.createTopic("more")), missing);
     const { lines } = world.launch("n4", "n1,n4");
     await world.until(() => missing.test(lines.join()));
+    await world.pass(LIMITS.forwardTimeoutMs);
     const { nodes: seen, viewAgeMs } = await world.done(nodes[1].broker.placement.status());
     assert.deepEqual(seen.map(({ downMs }) => downMs && downMs > LIMITS.forwardTimeoutMs), [null, true, true]);
     assert.ok(viewAgeMs > LIMITS.forwardTimeoutMs);

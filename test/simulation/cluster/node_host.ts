@@ -138,7 +138,7 @@ export class NodeHost extends Host<Broker> {
   }
 
   #onRemoved(reason: string): void {
-    if (!this.isLeaving) this.#world.violate("I53", `${this.name} was removed although nobody asked: ${reason}`);
+    if (!this.isLeaving) this.#world.violate("I53", `${this.name} was removed without a request: ${reason}`);
   }
 
   #onError(error: SentinelError): void {

@@ -42,7 +42,7 @@ export abstract class HostsRun extends SimulatedRun {
   abstract readonly hosts: readonly Host<unknown>[];
   /** Why the system should be making progress, for the messages of `eventually`. */
   situation = "all faults are healed";
-  /** Hosts with a failure that never heals. Nobody restarts them. */
+  /** Hosts with a failure that never heals. They are not restarted. */
   readonly abandoned = new Set<Host<unknown>>();
 
   get faults(): readonly string[] {

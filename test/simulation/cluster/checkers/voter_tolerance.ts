@@ -6,14 +6,14 @@ const VOTERS_MAX = 5;
 
 /**
  * Metadata voters never tolerate fewer failures after a change (I56). A voter whose disk is lost has used up one of the
- * failures. So has a removed voter that had stopped responding: nobody can tell it from a lost one, and adding its
+ * failures. So has a removed voter that had stopped responding: it is indistinguishable from a lost one, and adding its
  * successor first would raise the quorum while it is missing. The only exception is a cluster that has too few nodes for
  * the old tolerance, or had more than five voters.
  */
 export class VoterTolerance {
   #voters: readonly NodeId[] = [];
 
-  /** `staying` counts the hosts that nobody has asked to leave. Returns whether the voters have changed. */
+  /** `staying` counts the hosts that are not leaving. Returns whether the voters have changed. */
   observe(voters: readonly NodeId[], { lost, silent }: Pick<GroundTruth, "lost" | "silent">, staying: number): boolean {
     const before = this.#voters;
     this.#voters = voters;
