@@ -85,8 +85,8 @@ that have already moved stay where they are.
 "recover" runs on a stopped node after a permanent loss of quorum. It only reports what could be
 lost unless you add --unsafe. If several nodes survive, run it with --prepare on each, collect the
 output in one file, and run it with --survivors on each. With node IDs, it recovers only the
-partitions whose other replicas were all on those nodes. Those nodes must first be declared lost with
-"fence", which cannot be undone.
+partitions whose other replicas were all on those nodes. Those nodes must first be declared lost
+with "fence", which cannot be undone.
 
 Usage:
   sentinel cluster [command] [flags]

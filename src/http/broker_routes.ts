@@ -1,7 +1,6 @@
 /** Routes that describe the broker: limits, cluster, health and metrics. */
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import type { BrokerApi } from "../broker/broker_api.ts";
 import { notReadyError, SHUTTING_DOWN } from "../broker/readiness.ts";
 import type { NodeMetrics } from "../metrics/node_metrics.ts";
 import { readGroupLags } from "../metrics/partition_metrics.ts";

@@ -69,7 +69,8 @@ export class FakeTerminal implements Terminal {
   }
 
   keepAlive(): () => void {
-    return () => {};
+    const timer = setInterval(() => {}, 60_000);
+    return () => clearInterval(timer);
   }
 
   exitNow(code: number): never {
