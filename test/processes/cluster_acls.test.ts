@@ -47,7 +47,10 @@ deepTest("node without a quorum authenticates only the administrator and makes o
 
   await Promise.all(cluster.nodes.map(({ process }) => process.kill()));
   const ready = node.start(["--http-port", new URL(http).port]);
-  equal(await retried(() => statusOf(`${http}/livez`, kept.token)), 200);
+  // /livez responds before the other listeners are open.
+  await retried(async () => (await connectAdmin()).close());
+  await retried(async () => equal(await statusOf(`${http}/openapi.json`, kept.token), 200));
+  equal(await statusOf(`${http}/livez`, kept.token), 200);
   const responded = lasting.hello("app");
   for (const { token } of [kept, revoked]) equal(await statusOf(`${http}/v1/topics`, token), 503);
   await rejects(connect("app", "password"), { code: "not_leader" });
