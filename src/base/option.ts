@@ -14,8 +14,6 @@ export interface OptionDetails {
   readonly isList?: boolean;
   /** Overrides the default environment variable, which is `SENTINEL_` plus the flag's name. */
   readonly environment?: string;
-  /** The option is not implemented. It is rejected explicitly, so that the user does not assume that it took effect. */
-  readonly isNotImplemented?: boolean;
   /** The equivalent Kafka broker config. `type` is needed only if it cannot be inferred from the value. */
   readonly kafka?: {
     readonly name: string;
@@ -42,16 +40,6 @@ export function displayValue(value: unknown): string {
 export function flag<Schema extends z.ZodType>(schema: Schema, details: OptionDetails): Schema {
   optionDetails.add(schema, details);
   return schema;
-}
-
-/** Declares a flag that is recognized but not implemented. */
-export function notImplemented(valueName?: string): z.ZodOptional<z.ZodUnknown> {
-  const schema = z.unknown().optional();
-  return flag(schema, {
-    help: "not implemented yet",
-    isNotImplemented: true,
-    ...(valueName === undefined ? {} : { valueName }),
-  });
 }
 
 /** An integer from `min` to `max` inclusive, given as a flag string or as a number in the configuration file. */

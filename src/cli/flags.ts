@@ -8,7 +8,7 @@
 import type { z } from "zod";
 import { nameOf, type OptionDetails, optionDetails } from "../base/option.ts";
 
-export { choice, flag, integer, nameOf, notImplemented, text, textList, trueOrFalse } from "../base/option.ts";
+export { choice, flag, integer, nameOf, text, textList, trueOrFalse } from "../base/option.ts";
 /** Help text is wrapped at this column. */
 const HELP_COLUMNS = 100;
 
@@ -54,7 +54,6 @@ export function readArguments(
       continue;
     }
     if (details === null) return { kind: "error", message: `unknown flag --${name}` };
-    if (details.isNotImplemented === true) return { kind: "error", message: `--${name} is not implemented` };
     let value = inlineValue!;
     if (equals === "") {
       if (details.valueName === undefined) {
@@ -97,7 +96,6 @@ export function resolveFlags<Schema extends z.ZodObject>(
   for (const name of Object.keys(config)) {
     const details = detailsOf(schema, keyOf(name));
     if (details === null) return { kind: "error", message: `unknown setting in the configuration file: ${name}` };
-    if (details.isNotImplemented === true) return { kind: "error", message: `setting ${name} is not implemented` };
   }
   const raw: Record<string, unknown> = {};
   for (const key of Object.keys(schema.shape)) {
@@ -105,10 +103,6 @@ export function resolveFlags<Schema extends z.ZodObject>(
     if (details === null) continue;
     const variable = details.environment ?? variableOf(key);
     const fromEnvironment = sources.environment.get(variable);
-    if (details.isNotImplemented === true) {
-      if (fromEnvironment !== undefined) return { kind: "error", message: `${variable} is not implemented` };
-      continue;
-    }
     const value = given.flags.get(key) ?? splitList(fromEnvironment, details) ?? config[nameOf(key)];
     if (value !== undefined) raw[key] = value;
   }
@@ -132,7 +126,7 @@ export function sourceOf(schema: z.ZodObject, key: string, given: GivenArguments
 export function describeFlags(schema: z.ZodObject, include: (field: unknown) => boolean = () => true): string {
   const rows = Object.entries(schema.shape).flatMap(([key, field]): [string, string[]][] => {
     const details = detailsOf(schema, key);
-    if (details === null || details.isNotImplemented === true || !include(field)) return [];
+    if (details === null || !include(field)) return [];
     const byDefault = defaultOf(field as z.ZodType);
     const words = [...details.help!.split(" "), ...(byDefault === null ? [] : [`(default ${byDefault})`])];
     const value = details.valueName === undefined ? "" : ` ${details.valueName}`;

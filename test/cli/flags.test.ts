@@ -7,7 +7,6 @@ import {
   flag,
   integer,
   nameOf,
-  notImplemented,
   readArguments,
   resolveFlags,
   text,
@@ -24,8 +23,6 @@ const schema = z.object({
   header: flag(textList(), { valueName: "K=V", isList: true, help: "a header" }),
   acks: flag(choice(["all", "none"]).default("all"), { valueName: "WHO", help: "all or none" }),
   data: flag(text().optional(), { valueName: "DIR", environment: "SENTINEL_DEMO_DATA_DIR", help: "a directory" }),
-  tlsCert: notImplemented("FILE"),
-  insecure: notImplemented(),
 });
 
 function settle(
@@ -91,13 +88,6 @@ test("readArguments() recognizes every spelling of help", () => {
   for (const word of ["-h", "--h", "-help", "--help"]) equal(readArguments(schema, ["-topic", "t", word]).kind, "help");
 });
 
-test("resolveFlags() rejects an unimplemented flag from any source", () => {
-  equal(errorOf(["--tls-cert", "f"]), "--tls-cert is not implemented");
-  equal(errorOf(["--insecure"]), "--insecure is not implemented");
-  equal(errorOf([], { SENTINEL_TLS_CERT: "f" }), "SENTINEL_TLS_CERT is not implemented");
-  equal(errorOf([], {}, { "tls-cert": "f" }), "setting tls-cert is not implemented");
-});
-
 test("resolveFlags() prefers flag over environment over configuration file over default", () => {
   const environment = { SENTINEL_HTTP_PORT: "2" };
   const config = { "http-port": 3 };
@@ -132,11 +122,10 @@ test("resolveFlags() rejects invalid choices and booleans", () => {
   equal(errorOf(["-from-beginning=maybe"]), "--from-beginning: maybe is neither true nor false");
 });
 
-test("describeFlags() lists implemented flags with their defaults", () => {
+test("describeFlags() lists flags with their defaults", () => {
   const lines = describeFlags(schema);
   match(lines, /^ {2}--http-port PORT +the HTTP port \(default 8080\)$/m);
   match(lines, /^ {2}--from-beginning +from the start$/m);
-  equal(lines.includes("tls"), false);
 });
 
 test("nameOf() and variableOf() convert a key to its flag and variable name", () => {
