@@ -6,11 +6,30 @@ import { SentinelError } from "../base/errors.ts";
 export type Principal =
   | { readonly kind: "anonymous" }
   | { readonly kind: "user"; readonly name: string }
-  | { readonly kind: "token"; readonly id: string; readonly name: string };
+  | { readonly kind: "token"; readonly id: string; readonly name: string }
+  /** A JWT from an OIDC issuer. `name` is the issuer's prefix followed by the principal claim, as in `oidc:alice`. */
+  | { readonly kind: "oidc"; readonly name: string }
+  /**
+   * A JWT that an application minted. `name` is that of the signing key, and `subject` is the `sub` claim. It is
+   * short-lived, so it must not own background work.
+   */
+  | { readonly kind: "minted"; readonly name: string; readonly subject: string };
 
-/** Returns the user whose quota applies to a principal. A token uses the quota of the user with the same name. */
+/**
+ * Returns the user who is charged for a principal's quotas and limits. A token uses those of the user with the same
+ * name. All minted tokens of a signing key share those of the key's name, because subjects cost nothing to create.
+ */
 export function userOf(principal: Principal): string {
   return principal.kind === "anonymous" ? "ANONYMOUS" : principal.name;
+}
+
+/**
+ * Returns the owner of a principal's private state, such as deduplication ids. Unlike `userOf`, it tells the subjects of
+ * a signing key apart. It stays the same when a token or key is replaced by one with the same name. The result is stored,
+ * so its format must not change. Names cannot contain a line feed, so two owners never collide.
+ */
+export function ownerOf(principal: Principal): string {
+  return principal.kind === "minted" ? `${principal.name}\n${principal.subject}` : userOf(principal);
 }
 
 /**
@@ -74,7 +93,8 @@ export function authorizationError(
 /** The result is capitalized, for use at the start of a sentence. */
 export function describePrincipal(principal: Principal): string {
   if (principal.kind === "anonymous") return "An anonymous client";
-  return principal.kind === "user" ? `User ${principal.name}` : `Token ${principal.name}`;
+  if (principal.kind === "minted") return `Subject ${principal.subject} of signing key ${principal.name}`;
+  return principal.kind === "token" ? `Token ${principal.name}` : `User ${principal.name}`;
 }
 
 /**
