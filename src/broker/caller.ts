@@ -1,8 +1,9 @@
 import { CLUSTER, type Operation as AclOperation, type Resource } from "../base/acl_rule.ts";
 import type { SentinelError } from "../base/errors.ts";
+import type { Owner } from "../base/fair_share.ts";
 import type { QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
 import type { PendingRecords } from "../partitions/produce/pending_records.ts";
-import { authorizationError, type Authorizer, userOf } from "../security/authorizer.ts";
+import { authorizationError, type Authorizer, shareOwnerOf, userOf } from "../security/authorizer.ts";
 import { type ClientQuota, NO_QUOTAS, type Quotas } from "../security/quotas.ts";
 
 export type QuotaSource = Pick<Quotas, "quotaFor">;
@@ -10,6 +11,8 @@ export type QuotaSource = Pick<Quotas, "quotaFor">;
 /** The client on whose behalf an operation runs, with its permissions and its quotas. */
 export class Caller {
   readonly authorizer: Authorizer;
+  /** The owner of the entries that this client adds to shared tables. See `FairShare`. */
+  readonly owner: Owner;
   readonly quota: ClientQuota;
   /** Identifies the client's quota to another node that produces on its behalf. Null if the client is exempt. */
   readonly quotaOwner: QuotaOwner | null;
@@ -20,6 +23,7 @@ export class Caller {
   constructor(authorizer: Authorizer, quotas: QuotaSource, pendingRecords: PendingRecords, clientId: string) {
     const user = userOf(authorizer.principal);
     this.authorizer = authorizer;
+    this.owner = shareOwnerOf(authorizer.principal);
     this.quota = quotas.quotaFor(user, clientId);
     this.quotaOwner = quotas === NO_QUOTAS ? null : { user, clientId };
     this.pendingRecords = pendingRecords;

@@ -1,6 +1,8 @@
 /** Principals and authorization. */
 import { type Acl, type AclFilter, type AclRule, ANY_NAME, type Operation, type Resource } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
+import type { Owner } from "../base/fair_share.ts";
+import { ADMIN } from "../sasl/secret_file.ts";
 
 /** The identity behind a connection or an HTTP request. */
 export type Principal =
@@ -21,6 +23,12 @@ export type Principal =
  */
 export function userOf(principal: Principal): string {
   return principal.kind === "anonymous" ? "ANONYMOUS" : principal.name;
+}
+
+/** Returns the owner to which a principal's entries in shared tables are charged. It is the user whose quota applies. */
+export function shareOwnerOf(principal: Principal): Owner {
+  if (principal.kind === "anonymous" || (principal.kind === "user" && principal.name === ADMIN)) return null;
+  return userOf(principal);
 }
 
 /**

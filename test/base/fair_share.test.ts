@@ -1,0 +1,36 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FairShare } from "../../src/base/fair_share.ts";
+
+function fill(share: FairShare, owner: string | null): number {
+  while (share.tryAdd(owner));
+  return share.usedBy(owner);
+}
+
+test("FairShare gives each owner half of what the others leave free", () => {
+  const share = new FairShare(1_000, "groups");
+  assert.deepEqual(["a", "b", "c"].map((owner) => fill(share, owner)), [500, 250, 125]);
+  assert.equal(share.available("a"), 0);
+  share.release("a", 500);
+  assert.equal(share.available("b"), 438 - 250);
+  assert.equal(share.used, 375);
+});
+
+test("FairShare limits the null owner only by the capacity, which nobody exceeds", () => {
+  const share = new FairShare(10, "groups");
+  assert.equal(fill(share, "a"), 5);
+  assert.equal(fill(share, null), 5);
+  assert.equal(share.tryAdd("b"), false);
+});
+
+test("FairShare.add accepts loaded entries above the limit, and the error names the usage and the limit", () => {
+  const share = new FairShare(10, "groups");
+  share.add("a", 8);
+  assert.equal(share.available("a"), 0);
+  assert.equal(share.available("b"), 1);
+  assert.equal(
+    share.error("a", "Delete some").message,
+    "a has 8 groups on this node, and may use half of the 10 that other clients leave free. Delete some",
+  );
+  assert.throws(() => share.release("b"));
+});
