@@ -124,10 +124,10 @@ export declare function startBroker(options?: TestBrokerOptions): Promise<TestBr
 `;
 }
 
-/** Returns the doc comment of an exported function, so that the declarations show the same text as the source. */
+/** Returns the doc comment of an exported function or class, so that the declarations show the same text as the source. */
 function docComment(path, name) {
   const source = readFileSync(join(ROOT, path), "utf8");
-  const end = source.indexOf(`*/\nexport function ${name}(`);
+  const end = source.search(new RegExp(`\\*/\nexport (?:function|class) ${name}\\b`));
   if (end === -1) throw new Error(`${name} in ${path} has no doc comment`);
   return source.slice(source.lastIndexOf("/**", end), end + 2);
 }
@@ -137,6 +137,13 @@ function clientDeclarations() {
 ${readFileSync(join(ROOT, "src/client/http/client_interface.ts"), "utf8")}
 /** The class of all errors of failed calls. Use it with \`instanceof\`. */
 export declare const ClientError: abstract new (...options: never) => ClientError;
+${docComment("src/client/http/job.ts", "RetryAfter")}
+export declare class RetryAfter extends Error {
+  constructor(delayMs: number, message?: string, options?: { cause?: unknown });
+  readonly delayMs: number;
+}
+${docComment("src/client/http/job.ts", "NonRetryable")}
+export declare class NonRetryable extends Error {}
 ${docComment("adapters/web/client.ts", "createClient")}
 export declare function createClient(url: string, options?: ClientOptions): Client;
 `;

@@ -5,6 +5,7 @@ import { jsonCodec } from "../../src/client/http/json_codec.ts";
 import { webPlatform } from "./platform.ts";
 
 export { ClientError } from "../../src/client/http/client_error.ts";
+export { NonRetryable, RetryAfter } from "../../src/client/http/job.ts";
 export type * from "../../src/client/http/client_interface.ts";
 
 /**

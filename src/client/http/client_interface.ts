@@ -390,6 +390,26 @@ export interface NackOptions extends CallOptions {
   readonly deadLetter?: boolean | undefined;
 }
 
+/** One delivery of a job to its handler. */
+export interface Job<Data = unknown> {
+  /** Identifies the job within its queue, and is the same in every attempt. Use it to make side effects idempotent. */
+  readonly id: string;
+  /** The record's value, parsed as JSON. It is not validated against `Data`. */
+  readonly data: Data;
+  /** The delivery attempt, starting at 1. */
+  readonly attempt: number;
+  /** The record, with its key, headers and timestamp. */
+  readonly record: StoredRecord;
+  /** Aborts when the handler should give up, because the job has timed out or may be running elsewhere. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Processes a job. Return to acknowledge it, or throw to retry it with backoff. Throw `RetryAfter` to choose the delay,
+ * or `NonRetryable` to dead-letter the job at once.
+ */
+export type JobHandler<Data = unknown> = (job: Job<Data>) => unknown;
+
 /** One page of records. */
 export interface Page {
   readonly records: readonly StoredRecord[];
