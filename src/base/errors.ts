@@ -91,6 +91,8 @@ export const ERRORS = {
   invalid_credential: define(422, 93, false, "Invalid name, password or credential"),
   security_disabled: define(409, 54, false, "Authentication is not enabled on this broker"),
   not_ready: define(503, 8, true, "The broker is not ready"),
+  token_expired: define(401, 58, false, "The token has expired"),
+  unknown_signing_key: define(404, 91, false, "The signing key does not exist"),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;

@@ -13,8 +13,12 @@
  * ```
  */
 export interface ClientOptions {
-  /** A bearer token, sent in the `Authorization` header. */
-  readonly token?: string | undefined;
+  /**
+   * A bearer token, sent in the `Authorization` header, or a function that returns one. The function's result is reused
+   * for 80% of its lifetime if it is a JWT. After a 401, the client calls the function again and repeats the request once.
+   * If the function throws, the call is retried like a network error.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** Additional headers for every request, for example for a gateway in front of the broker. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Replaces the global `fetch`, for example with a Cloudflare service binding or a test double. */
@@ -605,6 +609,7 @@ export type KnownErrorCode =
   | "topic_exists"
   | "topic_id_mismatch"
   | "topic_not_compacted"
+  | "token_expired"
   | "unauthenticated"
   | "unknown_partition"
   | "unknown_topic";

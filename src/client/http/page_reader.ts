@@ -80,6 +80,12 @@ class PageStream {
       while (true) {
         const item = await this.#item(options) as PageDocument | null;
         if (item === null) continue;
+        if (item.problem?.["status"] === 401 && this.#transport.tokens !== null) {
+          // The token has ended. Reopening the stream at the last cursor obtains a new one.
+          this.close();
+          records.length = 0;
+          continue;
+        }
         if (item.problem !== undefined) throw errorOfProblem(item.problem);
         if (item.cursor !== undefined) return pageOf(item, records);
         records.push(decoded(() => codec.storedRecord(item)));

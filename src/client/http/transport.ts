@@ -5,6 +5,7 @@ import type { Random } from "../../platform/random.ts";
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { ClientOptions } from "./client_interface.ts";
 import type { RecordCodec } from "./record_codec.ts";
+import { TokenSource } from "./token_source.ts";
 
 /**
  * The functions that the client needs from its runtime. Its timers may keep the process alive, because each one belongs
@@ -48,6 +49,8 @@ export class HttpTransport {
   readonly keys: IdempotencyKeys;
   /** How long a call is retried. */
   readonly retryForMs: number;
+  /** Null unless the `token` option is a callback. */
+  readonly tokens: TokenSource | null;
   /** The base URL of each node. Requests go to the same node until it fails. */
   readonly #bases: readonly string[];
   #baseIndex = 0;
@@ -65,7 +68,8 @@ export class HttpTransport {
       return href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
     });
     const { token, headers, requestTimeoutMs, retryForMs, onRetry } = options;
-    this.#headers = { ...headers, ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) };
+    this.#headers = { ...headers, ...(typeof token === "string" ? { authorization: `Bearer ${token}` } : {}) };
+    this.tokens = typeof token === "function" ? new TokenSource(token, platform.clock) : null;
     new Headers(this.#headers);
     this.#timeoutMs = requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
     this.retryForMs = retryForMs ?? RETRY_FOR_MS;
@@ -148,7 +152,23 @@ export class HttpTransport {
     }
   }
 
+  /** Sends the request. With a token callback, a 401 is retried once with a new token. */
   async #fetch(request: HttpRequest, watch: AbortWatcher): Promise<Response> {
+    if (this.tokens === null) return await this.#send(request, watch);
+    for (let isRetry = false;; isRetry = true) {
+      request.signal?.throwIfAborted();
+      watch.restart(this.#timeoutMs);
+      const token = await this.tokens.get(watch.signal);
+      const headers = { ...request.headers, authorization: `Bearer ${token}` };
+      const response = await this.#send({ ...request, headers }, watch);
+      if (response.status !== 401) return response;
+      this.tokens.invalidate(token);
+      if (isRetry) return response;
+      await response.arrayBuffer();
+    }
+  }
+
+  async #send(request: HttpRequest, watch: AbortWatcher): Promise<Response> {
     request.signal?.throwIfAborted();
     watch.restart(this.#timeoutMs + (request.waitMs ?? 0));
     const { method = "GET", path, headers, body } = request;
