@@ -84,6 +84,18 @@ test("CommittedOffsetChecker lets an unacknowledged commit overwrite later ones 
   violates(() => checker.observe("n1", 1, checker.known), "I30");
 });
 
+test("CommittedOffsetChecker lets a forwarded commit take effect again until it is acknowledged (I30)", () => {
+  const checker = new CommittedOffsetChecker("group", true);
+  checker.sent = 2;
+  checker.inFlight.add(1).add(2);
+  checker.observe("n1", 1, 0);
+  checker.acknowledge("n1", 2);
+  checker.observe("n1", 1, checker.known);
+  checker.acknowledge("n1", 1);
+  checker.observe("n1", 2, 0);
+  violates(() => checker.observe("n1", 1, checker.known), "I30");
+});
+
 test("Membership rejects a second cluster, a changed node id and a shared node id", () => {
   const membership = new Membership();
   membership.observe("n1", "cluster", 1);

@@ -20,13 +20,13 @@ export class ClusterClient {
    * If true, a node forwards requests to the leader, as for HTTP clients. Otherwise the client must find the leader, as
    * Kafka clients do.
    */
-  readonly #isRouted: boolean;
+  readonly isRouted: boolean;
 
   constructor(world: ClusterWorld, name: string, isRouted?: boolean) {
     this.world = world;
     this.name = name;
     this.random = world.random.stream(name);
-    this.#isRouted = isRouted ?? this.random.chance(1, 2);
+    this.isRouted = isRouted ?? this.random.chance(1, 2);
   }
 
   /** Sends a request to one node. Throws the node's error, or `NoResponse`. */
@@ -51,7 +51,7 @@ export class ClusterClient {
     return requests.map((work) => {
       if (isLost) return this.#lose(`${host.name} is unreachable`, endMs);
       if (broker === null || process === null) return this.#lose(`${host.name} is down`);
-      const api = this.#isRouted ? broker.routed : broker;
+      const api = this.isRouted ? broker.routed : broker;
       const { events, disk } = process;
       // A paused process reads the request when it resumes.
       const response = events.isStopped

@@ -18,7 +18,7 @@ export class GroupCommitter {
 
   constructor(world: ClusterWorld, group: string) {
     this.#client = new ClusterClient(world, group);
-    this.#checker = new CommittedOffsetChecker(group);
+    this.#checker = new CommittedOffsetChecker(group, this.#client.isRouted);
     this.#coordinator = new LeaderSearch(world.hosts, 0);
   }
 
@@ -58,7 +58,7 @@ export class GroupCommitter {
       ({ groups }) => groups.commitOffsets(checker.group, NO_MEMBER, [commit]),
       ([outcome], node) => {
         if (outcome!.error !== null) return outcome!.error;
-        checker.observe(node, offset, 0);
+        checker.acknowledge(node, offset);
         this.#client.world.probes.sometimes("a group offset was committed");
         return null;
       },
