@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import process from "node:process";
 import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { deepTest } from "../test_size.ts";
 import { type BrokerProcess, startBroker } from "./broker_process.ts";
@@ -147,9 +148,17 @@ deepTest("consume --follow starts over when an in-memory broker restarts", async
   const errors = readers.map((each) => gather(each.stderr));
   const endings = readers.map((each) => ended(each, "consume -follow"));
   const untilPrinted = async (text: string): Promise<void> => {
-    for (const [at, out] of outs.entries()) while (!out().endsWith(text)) await once(readers[at]!.stdout!, "data");
+    for (const [at, out] of outs.entries()) {
+      const exited = endings[at]!.then(() => true, () => true);
+      while (!out().endsWith(text)) {
+        const hasExited = await Promise.race([once(readers[at]!.stdout!, "data").then(() => false), exited]);
+        assert.ok(!hasExited, `Consumer ${at} exited. Output:\n${out()}Errors:\n${errors[at]!()}`);
+      }
+    }
   };
   await untilPrinted("x-0\nx-1\nx-2\n");
+  // With nothing left to commit, the member's first request to the new broker would be to leave the group.
+  while (!(await (await fetch(`${first.http}/v1/groups/g/offsets`)).text()).includes('"offset":3')) await delay(50);
   await first.kill();
   await using second = await startBroker({ args: ["--port", first.binary.split(":").at(-1)!] });
   // Produce more than before, so that a consumer that resumed at its old offset would skip records.

@@ -4,6 +4,7 @@ import type { StoredRecord } from "../../records/record.ts";
 import { GroupSession } from "./group_session.ts";
 import type { NativeClient } from "./native_client.ts";
 import { PartitionReader } from "./partition_reader.ts";
+import { isDataLost } from "./reconnecting_transport.ts";
 import { resolveStart, type Start } from "./start_offset.ts";
 
 /** Kept short, because a rebalance has to wait for a member's pending fetch. */
@@ -81,6 +82,8 @@ export class GroupConsumer {
       failures.push(thrown);
     }
     try {
+      // A broker that lost its data knows neither the group nor these offsets.
+      if (isDataLost(failures[0])) throw failures[0];
       await this.#commit();
       await this.#session.leave();
     } catch (thrown) {
