@@ -37,7 +37,10 @@ export class LsmPartitions {
 
   /** Creates an empty partition. It is durable after `sync`. */
   async create({ topicId, partition }: LsmPartition): Promise<void> {
-    await createPartition(await this.#lsm.store(), { topicId: bytesOf(topicId), partition });
+    const [store, stored] = [await this.#lsm.store(), { topicId: bytesOf(topicId), partition }];
+    // An earlier replica leaves its keys behind if it is removed while the store cannot be opened.
+    if (await hasPartition(store, stored)) await removePartitions(store, stored.topicId, partition, partition + 1);
+    await createPartition(store, stored);
   }
 
   async sync(): Promise<void> {
@@ -54,6 +57,7 @@ export class LsmPartitions {
     budgets: LsmLogBudgets,
   ): Promise<PartitionLog> {
     const name = partitionName(topic, partition);
+    await this.#lsm.retryOpen();
     if (this.#lsm.existing === null) {
       throw this.#lsm.failure ?? new SentinelError("storage_error", `Cannot open ${name}: the LSM store is missing`);
     }

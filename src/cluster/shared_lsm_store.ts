@@ -31,6 +31,7 @@ import type { LsmOptions } from "../storage/lsm/options.ts";
 import { type LsmVerifySummary, verifyLsm } from "../storage/lsm/verify.ts";
 import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 import type { Scrubbing, VerifyOptions } from "../storage/scrub.ts";
+import { isTransient } from "../storage/write_errors.ts";
 
 export const LSM_DIRECTORY = "tree";
 const SALVAGE_SUFFIX = ".salvage";
@@ -68,6 +69,8 @@ export class SharedLsmStore {
   #opening: Promise<LsmStore> | null = null;
   #failure: SentinelError | null = null;
   #replacing: Promise<void> | null = null;
+  /** Set while the store that existed at startup could not be opened, for a reason that may pass. */
+  #reopen: (() => Promise<void>) | null = null;
   #isClosed = false;
 
   constructor(options: SharedLsmStoreOptions) {
@@ -80,12 +83,19 @@ export class SharedLsmStore {
    * keeps working.
    */
   async openExisting(guard?: RecoveryGuard): Promise<void> {
-    if (await this.#options.disk.status(this.#directory) === null) return;
+    if (await this.#options.disk.status(this.#directory) === null || this.#isClosed) return;
     try {
       await this.#open(guard);
+      this.#failure = this.#reopen = null;
     } catch (thrown) {
       this.#failure = failureOf(thrown, this.#directory);
+      this.#reopen = isTransient(thrown) ? () => this.openExisting(guard) : null;
     }
+  }
+
+  /** Repeats `openExisting` if it failed with a transient error, such as a full disk or too many open files. */
+  async retryOpen(): Promise<void> {
+    if (!this.#isClosed) await this.#reopen?.();
   }
 
   /** The store, or null if it is not open. */
@@ -107,6 +117,7 @@ export class SharedLsmStore {
 
   /** Returns the store, creating it if necessary. Fails if it cannot be opened. */
   async store(): Promise<KeyValueStore> {
+    if (this.#reopen !== null) await this.retryOpen();
     if (this.#failure !== null) throw this.#failure;
     if (this.#isClosed) throw new SentinelError("storage_error", `The LSM store ${this.#directory} is closed`);
     if (this.#store !== null) return this.#store;

@@ -133,6 +133,22 @@ for (
   });
 }
 
+test("an LSM store that could not be opened at startup is opened again", async () => {
+  const { world, nodes } = await start();
+  const options = { assignment: [[3]], config: { "storage.engine": "lsm" } };
+  await world.done(nodes[1].broker.routed.createTopic("small", options));
+  await world.send(nodes[1], "small", "one");
+  const disk = world.crash(nodes[3]);
+  failAll({ ...nodes[3], disk }, "open", "too_many_open_files", "/tree/");
+  const node = await world.serve("n3", "n1,n2,n3", disk);
+  await world.pass(2 * LIMITS.replicaRetryMs);
+  await rejects(world.send(node, "small", "rejected"));
+  heal([node]);
+  await world.pass(2 * LIMITS.replicaRetryMs);
+  await world.send(node, "small", "two");
+  deepEqual(await world.read(nodes[1], "small"), ["one", "two"]);
+});
+
 test("requests go around one broken link, and only a node without a controller is unready", async () => {
   const { world, nodes, all, cut, elapsedMs } = await start();
   cut("n1", "n2");
