@@ -587,6 +587,8 @@ export const LIMITS = {
   diskStallMs: 4_000,
   /** A disk is also stalled if one operation takes this long while others complete. */
   diskOperationMsMax: 10_000,
+  /** How long a client's read or trim waits for a leader's storage. Below the 30 s request timeout of Kafka clients. */
+  clientDiskWaitMsMax: 25_000,
   /** A stalled disk is healthy again after this long without a stall. Above `diskStallMs`, so that it cannot flap. */
   diskRecoveryMs: 5_000,
   diskCheckMs: 250,

@@ -287,6 +287,27 @@ export class LocalReplica implements Replica, LogListener {
     return from >= this.visibleHighWatermark ? 0 : this.#log.tailCache.bytesFrom(from, bytesMax);
   }
 
+  withDeadline<Result>(work: Promise<Result>): Promise<Result> {
+    if (this.members === null || !this.isLeader) return work;
+    const { promise, resolve, reject } = Promise.withResolvers<Result>();
+    const name = `${this.topic}-${this.partition}`;
+    const onRole = (): void => {
+      if (!this.isLeader) reject(new SentinelError("not_leader", `This node is no longer the leader of ${name}`));
+    };
+    const cancelTimer = this.#clock.after(LIMITS.clientDiskWaitMsMax, () => {
+      const detail = `The storage of ${name} did not respond within ${LIMITS.clientDiskWaitMsMax} ms`;
+      reject(new SentinelError("timed_out", detail));
+    });
+    this.onRole.add(onRole);
+    work.then(resolve, reject);
+    const cleanUp = (): void => {
+      cancelTimer();
+      this.onRole.delete(onRole);
+    };
+    promise.then(cleanUp, cleanUp);
+    return promise;
+  }
+
   trimBefore(offset: Offset): Promise<void> {
     return this.#settings.bucket === undefined
       ? this.trimLocalBefore(offset)

@@ -124,6 +124,11 @@ export interface Replica {
    */
   tailBytes?(from: Offset, bytesMax: number): number;
   /**
+   * Limits a client's wait for a read or trim of a replicated partition, which a stalled disk could block forever. Fails
+   * with `not_leader` when this replica stops being the leader, and with `timed_out` after `clientDiskWaitMsMax`.
+   */
+  withDeadline?<Result>(work: Promise<Result>): Promise<Result>;
+  /**
    * Returns the largest epoch that is at most `epoch`, and its end offset: the start of the next epoch, or the log end
    * offset. For an epoch older than any in the log, returns that epoch and the log start offset. Returns null for a
    * future epoch.
@@ -213,4 +218,9 @@ export function outOfRange(replica: Replica, offset: Offset): SentinelError {
  */
 export async function confirmRejection(replica: Replica | undefined, rejection: SentinelError): Promise<SentinelError> {
   return await replica?.confirmLeadership?.()?.then(() => rejection, asSentinelError) ?? rejection;
+}
+
+/** See `Replica.withDeadline`. */
+export function withDeadline<Result>(replica: Replica, work: Promise<Result>): Promise<Result> {
+  return replica.withDeadline?.(work) ?? work;
 }

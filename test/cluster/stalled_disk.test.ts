@@ -61,6 +61,32 @@ test("a leader transfers leadership if only its vote store hangs", async () => {
   await world.send(nodes[2], "orders", "three");
 });
 
+/** Restarts node 1, so that it leads `orders` with nothing cached. */
+async function startCold() {
+  const { world, nodes } = await start();
+  const first = await world.ready(await world.serve("n1", "n1,n2,n3", await world.stop(nodes[1])));
+  await world.done(first.broker.routed.placement.electPreferred("orders", 0));
+  await world.until(() => [first, nodes[2]].every((node) => leaderOf(node) === 1), "node 1 to lead again");
+  const hangReads = ({ disk }: OperatedNode): void => void (disk.beforeRead = () => new Promise(() => {}));
+  return { world, first, nodes, hangReads };
+}
+
+test("a read that hangs on the leader's disk fails when another node takes over", async () => {
+  const { world, first, nodes, hangReads } = await startCold();
+  hangReads(first);
+  await rejects(world.read(first, "orders"), { code: "not_leader" });
+  deepEqual(await world.read(first, "orders"), ["one"]);
+  notEqual(leaderOf(nodes[2]), 1);
+});
+
+test("a read that hangs on the leader's disk times out if no replica can take over", async () => {
+  const { world, first, nodes, hangReads } = await startCold();
+  hangReads(first);
+  for (const node of [nodes[2], nodes[3]]) stall(node);
+  world.send(first, "orders", "two").catch(() => {});
+  await rejects(world.read(first, "orders"), { code: "timed_out", message: /storage of orders-0 did not respond/ });
+});
+
 for (const count of [2, 3]) {
   test(`a leader stays and serves reads while ${count} of 3 disks are stalled`, async () => {
     const { world, nodes, all } = await start();

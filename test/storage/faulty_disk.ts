@@ -76,6 +76,8 @@ const partsOf = (path: string): string[] => path.split("/").filter((part) => par
 export class FaultyDisk implements Disk {
   readonly root = new DirectoryNode();
   before: (effect: Effect) => void | Promise<void> = () => {};
+  /** Reads are not effects, so they have their own hook. */
+  beforeRead: (path: string) => void | Promise<void> = () => {};
   after: (effect: Effect) => void = () => {};
   readonly effects: Effect[] = [];
   /** The number of open files. A nonzero value at the end of a test is a leak. */
@@ -189,7 +191,7 @@ export class FaultyDisk implements Disk {
     return {
       readAt: async (position, into) => {
         mustBeOpen("read");
-        await Promise.resolve();
+        await this.beforeRead(path);
         const found = node.bytes.subarray(position, position + into.length);
         into.set(found);
         return found.length;

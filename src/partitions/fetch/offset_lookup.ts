@@ -2,7 +2,7 @@ import { SentinelError } from "../../base/errors.ts";
 import type { Epoch, Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
-import type { Replica } from "../../cluster/replica.ts";
+import { type Replica, withDeadline } from "../../cluster/replica.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
 import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
@@ -71,7 +71,7 @@ async function firstAtOrAfter(
 ): Promise<ListedOffset | null> {
   let from = replica.startOffset;
   while (true) {
-    const batch = await replica.batchForTimestamp(timestamp, from);
+    const batch = await withDeadline(replica, replica.batchForTimestamp(timestamp, from));
     if (batch === null) return null;
     const found = await recordAt(batch, timestamp, from, compression);
     if (found !== null) return found;
@@ -83,7 +83,8 @@ async function firstAtOrAfter(
 
 /** Finds the largest timestamp in any batch header by binary search. Each step is one time index lookup. */
 async function newestTimestamp(replica: Replica): Promise<TimestampMs | null> {
-  const has = async (timestamp: TimestampMs): Promise<boolean> => (await replica.batchForTimestamp(timestamp)) !== null;
+  const has = async (timestamp: TimestampMs): Promise<boolean> =>
+    (await withDeadline(replica, replica.batchForTimestamp(timestamp))) !== null;
   if (!(await has(0))) return null;
   let low = 0;
   let high = TIMESTAMP_END;
@@ -127,6 +128,6 @@ export async function deleteRecordsBefore(replica: Replica, offset: Offset): Pro
     );
   }
   // Trailing Raft control batches stay, so that deleting records does not move the visible end.
-  await replica.trimBefore(Math.min(offset, visibleHighWatermark));
+  await withDeadline(replica, replica.trimBefore(Math.min(offset, visibleHighWatermark)));
   return replica.startOffset;
 }

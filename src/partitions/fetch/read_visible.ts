@@ -1,7 +1,7 @@
 /** Reads a partition as clients see it: without Raft control batches. See `storage/raft_batch_runs.ts`. */
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Replica } from "../../cluster/replica.ts";
+import { type Replica, withDeadline } from "../../cluster/replica.ts";
 import { gapBatch } from "../../records/rebuild_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 
@@ -14,7 +14,7 @@ export function readVisible(replica: Replica, from: Offset, maxBytes: number): R
   // A read at the high watermark returns nothing, but still fails if the replica is closed.
   const read = replica.read(from < end ? from : Math.max(from, replica.highWatermark), maxBytes);
   if (Array.isArray(read) && !read.some(isHidden)) return read;
-  return skipHidden(replica, end, read);
+  return withDeadline(replica, skipHidden(replica, end, read));
 }
 
 async function skipHidden(
