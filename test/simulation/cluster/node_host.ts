@@ -43,6 +43,7 @@ export class NodeHost extends Host<Broker> {
   featureLevelMax = FEATURE_LEVEL_MAX;
   /** Set once the operator has asked the cluster to remove this node. */
   isLeaving = false;
+  #wasRemoved = false;
   #isRetired = false;
   readonly #world: ClusterWorld;
   #knownOffset = 0;
@@ -115,6 +116,10 @@ export class NodeHost extends Host<Broker> {
     const cluster = await joinCluster(process.platform, settings, {
       log: () => {},
       onRemoved: (reason) => this.#onRemoved(reason),
+    }).catch((thrown: unknown) => {
+      // A node that restarts after its removal exits, and is not started again.
+      if (this.#wasRemoved && this.process === process) this.retire();
+      throw thrown;
     });
     const { clusterId, nodeId } = cluster.directory;
     world.membership.observe(this.name, clusterId, nodeId);
@@ -139,6 +144,7 @@ export class NodeHost extends Host<Broker> {
 
   #onRemoved(reason: string): void {
     if (!this.isLeaving) this.#world.violate("I53", `${this.name} was removed without a request: ${reason}`);
+    this.#wasRemoved = true;
   }
 
   #onError(error: SentinelError): void {
