@@ -89,6 +89,20 @@ export const LIMITS = {
    * connection.failed.authentication.delay.ms.
    */
   authFailureDelayMs: 100,
+  /** Wrong passwords for one user from one network before further attempts are throttled. Allows for typing errors. */
+  authFailuresBurstMax: 10,
+  /** A throttled pair may try once per interval, so a client whose password was corrected recovers quickly. */
+  authFailureIntervalMs: 2_000,
+  /** Pairs of user and network whose failures are remembered, at most about 600 bytes each. */
+  authFailureSourcesMax: 20_000,
+  /** Audit log: identical failures and denials are logged once per interval. */
+  auditIntervalMs: 60_000,
+  /** Audit log: the same for successful authentications, which HTTP and gRPC clients repeat with every request. */
+  auditSuccessIntervalMs: 600_000,
+  /** Audit log: lines per interval for each type of sampled event. Well below what the logger buffers. */
+  auditLinesMax: 500,
+  /** Audit log: length of a name or reason that a client controls. Fits the longest user name. */
+  auditFieldCharsMax: 255,
   /**
    * Additional binary listeners. Each has its own connections, and its address is included in every update about the
    * node.

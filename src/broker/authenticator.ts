@@ -20,7 +20,9 @@ import {
   type ScramMechanism,
 } from "../sasl/scram.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
-import { aclAuthorizer, allowAll, type Authorizer, denyAll, describePrincipal } from "../security/authorizer.ts";
+import type { AuditLog } from "../security/audit_log.ts";
+import { aclAuthorizer, allowAll, type Authorizer, denyAll } from "../security/authorizer.ts";
+import { PasswordThrottle } from "../security/password_throttle.ts";
 import type { SecurityStore } from "../security/security_store.ts";
 import type { TokenEntry, UserEntry } from "../security/security_table.ts";
 import type { BrokerApi } from "./broker_api.ts";
@@ -51,8 +53,7 @@ export interface AuthenticatorOptions {
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
   /** The administrator's passwords, with the current one first. Empty if no credentials are required. */
   readonly adminPasswords: readonly string[];
-  /** Receives an audit log line when a client changes a user, token, ACL or quota, or deletes a topic. */
-  readonly onAudit?: (line: string) => void;
+  readonly audit?: AuditLog;
 }
 
 export class Authenticator {
@@ -60,12 +61,14 @@ export class Authenticator {
   readonly requiresCredentials: boolean;
   /** The broker for callers without credentials. */
   readonly anonymous: CallerDispatcher;
+  readonly audit: AuditLog | undefined;
+  readonly throttle: PasswordThrottle;
   readonly #options: AuthenticatorOptions;
   readonly #admin: CallerDispatcher;
   /** The dispatcher of each token, created on first use. */
   readonly #tokenDispatchers = new WeakMap<TokenEntry, CallerDispatcher>();
   readonly #adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>;
-  /** A random key for this process. It derives the salts of unknown users and the MACs of verified passwords. */
+  /** A random key for this process. It derives the MACs of verified passwords. */
   readonly #key: Uint8Array;
   readonly #verifiedPasswords = new WeakMap<UserEntry, Uint8Array>();
   readonly #passwordChecks = new Mutex();
@@ -75,11 +78,14 @@ export class Authenticator {
     options: AuthenticatorOptions,
     adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>,
     key: Uint8Array,
+    throttle = new PasswordThrottle(options.platform.clock),
   ) {
     const { securityStore, adminPasswords } = options;
     this.#options = options;
     this.#adminCredentials = adminCredentials;
     this.#key = key;
+    this.audit = options.audit;
+    this.throttle = throttle;
     this.requiresCredentials = adminPasswords.length > 0;
     const reason = new SentinelError("unauthenticated", "Authentication is required, but no credentials were provided");
     const authorizer = this.requiresCredentials ? denyAll(reason) : allowAll({ kind: "anonymous" });
@@ -108,7 +114,7 @@ export class Authenticator {
 
   /** Returns an authenticator with the same credentials for another dispatcher of the same broker. */
   to(broker: Dispatcher): Authenticator {
-    return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key);
+    return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key, this.throttle);
   }
 
   /** Returns the broker for a token's owner. Throws `unauthenticated` or `SecurityStore.notReadyError`. */
@@ -148,7 +154,10 @@ export class Authenticator {
     if (name === ADMIN) return this.#adminCredentials.get(mechanism)!;
     const known = this.#options.securityStore.userOf(name)?.credentials.get(mechanism);
     if (known !== undefined) return known;
-    const salt = this.#mac(`${mechanism} ${name}`).subarray(0, SALT_BYTES);
+    // The salt comes from the secret, so that it is the same on every node and after a restart, like a real one.
+    const encoder = new TextEncoder();
+    const key = encoder.encode(this.#options.adminPasswords[0]);
+    const salt = hmac(sha256, key, encoder.encode(`fake salt ${mechanism} ${name}`)).subarray(0, SALT_BYTES);
     return { salt, iterations: LIMITS.scramIterationsMin, keys: [] };
   }
 
@@ -190,8 +199,7 @@ export class Authenticator {
   }
 
   #dispatcherFor(authorizer: Authorizer, quotas?: SecurityStore): CallerDispatcher {
-    const { broker, onAudit } = this.#options;
-    const audit = (action: string): void => onAudit?.(`${describePrincipal(authorizer.principal)} ${action}`);
+    const { broker, audit } = this.#options;
     return broker.forCaller({ ...authorizer, audit }, quotas, this.#pending);
   }
 

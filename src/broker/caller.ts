@@ -3,6 +3,7 @@ import type { SentinelError } from "../base/errors.ts";
 import type { Owner } from "../base/fair_share.ts";
 import type { QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
 import type { PendingRecords } from "../partitions/produce/pending_records.ts";
+import type { Actor, Origin } from "../security/audit_log.ts";
 import { authorizationError, type Authorizer, shareOwnerOf, userOf } from "../security/authorizer.ts";
 import { type ClientQuota, NO_QUOTAS, type Quotas } from "../security/quotas.ts";
 
@@ -18,21 +19,30 @@ export class Caller {
   readonly quotaOwner: QuotaOwner | null;
   /** Limits the number of records in flight. It is shared with other callers. */
   readonly pendingRecords: PendingRecords;
+  /** Identifies the client in the audit log. */
+  readonly actor: Actor;
   readonly #quotas: QuotaSource;
 
-  constructor(authorizer: Authorizer, quotas: QuotaSource, pendingRecords: PendingRecords, clientId: string) {
+  constructor(
+    authorizer: Authorizer,
+    quotas: QuotaSource,
+    pendingRecords: PendingRecords,
+    clientId: string,
+    origin: Origin | null = null,
+  ) {
     const user = userOf(authorizer.principal);
     this.authorizer = authorizer;
     this.owner = shareOwnerOf(authorizer.principal);
     this.quota = quotas.quotaFor(user, clientId);
     this.quotaOwner = quotas === NO_QUOTAS ? null : { user, clientId };
     this.pendingRecords = pendingRecords;
+    this.actor = { principal: authorizer.principal, origin, clientId };
     this.#quotas = quotas;
   }
 
   /** Returns the same principal with the quotas that apply to `clientId`. */
-  withClientId(clientId: string): Caller {
-    return new Caller(this.authorizer, this.#quotas, this.pendingRecords, clientId);
+  withClientId(clientId: string, origin: Origin | null): Caller {
+    return new Caller(this.authorizer, this.#quotas, this.pendingRecords, clientId, origin);
   }
 
   /** With a null `name`, returns whether the operation is allowed on at least one resource of the type. */
@@ -54,8 +64,10 @@ export class Caller {
     return this.mayCreate(topic) ? null : this.denial("create", "topic", topic);
   }
 
-  /** Returns the error for a denied operation. */
+  /** Returns the error for a denied operation, and records the denial in the audit log. */
   denial(operation: AclOperation, resource: Resource, name: string): SentinelError {
-    return authorizationError(this.authorizer, operation, resource, name);
+    const error = authorizationError(this.authorizer, operation, resource, name);
+    if (error.definition.httpStatus === 403) this.authorizer.audit?.denied(this.actor, operation, resource, name);
+    return error;
   }
 }

@@ -14,6 +14,7 @@ import { SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { groupError } from "../coordinator/group/types.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
+import type { Origin } from "../security/audit_log.ts";
 import type { Authorizer } from "../security/authorizer.ts";
 import { NO_QUOTAS, quotaError } from "../security/quotas.ts";
 import { type BrokerApi, CLIENT_OPERATIONS, INTERNAL_OPERATIONS } from "./broker_api.ts";
@@ -83,8 +84,8 @@ function meterResult(caller: Caller, operation: OperationEntry, result: unknown)
 
 function auditResult(caller: Caller, operation: OperationEntry, args: unknown[], result: unknown): unknown {
   return onSuccess(operation, result, (value) => {
-    const line = operation.audit!(args, value, caller);
-    if (line !== null) caller.authorizer.audit?.(line);
+    const line = operation.audit!(args, value);
+    if (line !== null) caller.authorizer.audit?.changed(caller.actor, OPERATION_NAMES.get(operation)!, line);
   });
 }
 
@@ -147,6 +148,8 @@ function defineApi(table: OperationTable): new (context: DispatchContext) => obj
   };
 }
 
+const OPERATION_NAMES = new Map(listOperations(CLIENT_OPERATIONS).map(([name, operation]) => [operation, name]));
+
 const Api = defineApi(CLIENT_OPERATIONS) as new (context: DispatchContext) => BrokerApi;
 
 /** Runs operations without authorization or quotas. Protocol handlers get only the result of `forCaller`. */
@@ -187,23 +190,32 @@ export class CallerDispatcher extends Api {
   }
 
   /** Returns a dispatcher for the same principal with the quotas that apply to `clientId`. */
-  withClientId(clientId: string): CallerDispatcher {
-    if (this.#caller.quotaOwner === null) return this;
-    return new CallerDispatcher(this.#node, this.#forwards, this.#caller.withClientId(clientId));
+  withClientId(clientId: string, origin = this.#caller.actor.origin): CallerDispatcher {
+    return new CallerDispatcher(this.#node, this.#forwards, this.#caller.withClientId(clientId, origin));
   }
+}
+
+/** Returns `broker` for a request that has no client id, so that the audit log can say where it came from. */
+export function withOrigin(broker: BrokerApi, origin: Origin): BrokerApi {
+  return broker instanceof CallerDispatcher ? broker.withClientId("", origin) : broker;
 }
 
 /** Caches the result of `withClientId` for one connection, whose principal and client id rarely change. */
 export class ClientIdCache {
+  readonly #origin: Origin;
   #source: BrokerApi | null = null;
   #clientId = "";
   #cached: BrokerApi | null = null;
+
+  constructor(origin: Origin) {
+    this.#origin = origin;
+  }
 
   get(broker: BrokerApi, clientId: string): BrokerApi {
     if (this.#cached === null || this.#source !== broker || this.#clientId !== clientId) {
       this.#source = broker;
       this.#clientId = clientId;
-      this.#cached = broker instanceof CallerDispatcher ? broker.withClientId(clientId) : broker;
+      this.#cached = broker instanceof CallerDispatcher ? broker.withClientId(clientId, this.#origin) : broker;
     }
     return this.#cached;
   }

@@ -1,5 +1,5 @@
 /** Authenticates one connection with SASL or a token, independently of the protocol that carries the messages. */
-import { SentinelError } from "../base/errors.ts";
+import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import { encodeBase64Url } from "../bytes/base64.ts";
@@ -7,6 +7,7 @@ import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { SCRAM_MECHANISMS, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
+import { type ClientProtocol, networkOf, type Origin } from "../security/audit_log.ts";
 import type { CallerDispatcher } from "./dispatcher.ts";
 import type { Authenticator } from "./authenticator.ts";
 
@@ -20,12 +21,16 @@ export interface SaslServices {
 }
 
 interface Exchange {
+  readonly mechanism: string;
+  /** The user whose password the exchange checks, once the client has named one. */
+  claimedUser: string | null;
   /** Returns the reply and, once the exchange is complete, the authenticated user. Returns null if authentication fails. */
   evaluate(message: Uint8Array): Promise<{ readonly reply: Uint8Array; readonly user: string | null } | null>;
 }
 
 /** What a listener knows about a connection before the client has sent anything. */
 export interface ConnectionInfo {
+  readonly protocol: ClientProtocol;
   /** `host:port` of the client. */
   readonly peer: string;
   /** Whether the connection is encrypted or stays on this host. */
@@ -39,19 +44,24 @@ export class SaslSession {
   readonly mechanisms: readonly string[];
   readonly #services: SaslServices;
   readonly #address: string;
+  readonly #origin: Origin;
   #broker: CallerDispatcher;
   #exchange: Exchange | null = null;
   #isAuthenticated = false;
   #hasAuthenticated = false;
+  #hasFailed = false;
+  #isEvaluating = false;
 
-  constructor(services: SaslServices, { peer, isPrivate, certificateName }: ConnectionInfo) {
+  constructor(services: SaslServices, { protocol, peer, isPrivate, certificateName }: ConnectionInfo) {
     this.#services = services;
     this.#address = addressOfPeer(peer);
+    this.#origin = { protocol, peer };
     const { authenticator } = services;
     this.#broker = certificateName === null
       ? authenticator.anonymous
       : authenticator.byCertificate(certificateName, this.#address);
     this.#isAuthenticated = certificateName !== null;
+    if (this.#isAuthenticated) this.#recordSuccess("certificate");
     this.mechanisms = [...SCRAM_MECHANISMS, ...(isPrivate ? ["PLAIN"] : [])];
   }
 
@@ -62,6 +72,11 @@ export class SaslSession {
 
   get isAuthenticated(): boolean {
     return this.#isAuthenticated;
+  }
+
+  /** Whether an attempt has failed. The connection must then be closed, and no later attempt succeeds. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
   }
 
   /** A connection authenticates only once. One that presented a certificate may still do so, for example as the administrator. */
@@ -78,34 +93,75 @@ export class SaslSession {
 
   /**
    * Returns the reply to a client message. A failure ends the exchange and throws `unauthenticated` after a delay. The
-   * error does not reveal whether the user exists.
+   * error does not reveal whether the user exists. After repeated failures, it is `overloaded` instead.
    */
-  async evaluate(message: Uint8Array): Promise<Uint8Array> {
+  evaluate(message: Uint8Array): Promise<Uint8Array> {
     const exchange = this.#exchange;
     this.#exchange = null;
-    const step = exchange === null ? null : await exchange.evaluate(message);
-    if (step === null) {
-      await this.#delay(LIMITS.authFailureDelayMs);
-      throw new SentinelError("unauthenticated", "Invalid username or password");
-    }
-    if (step.user === null) {
-      this.#exchange = exchange;
-    } else {
-      this.#broker = this.#services.authenticator.byUser(step.user, this.#address);
-      this.#isAuthenticated = this.#hasAuthenticated = true;
-    }
-    return step.reply;
+    return this.#attempt(exchange ?? { mechanism: "none", claimedUser: null }, async () => {
+      const step = exchange === null ? null : await exchange.evaluate(message);
+      if (step?.user === null) {
+        this.#exchange = exchange;
+        return step.reply;
+      }
+      const { authenticator } = this.#services;
+      const user = exchange?.claimedUser ?? null;
+      const throttled = user === null ? null : authenticator.throttle.record(this.#network, user, step !== null);
+      if (throttled !== null) throw throttled;
+      if (step === null) throw new SentinelError("unauthenticated", "Invalid username or password");
+      this.#accept(authenticator.byUser(step.user, this.#address), exchange!.mechanism);
+      return step.reply;
+    });
   }
 
   /** Authenticates with a token in a single step. Fails with `unauthenticated` after a delay. */
-  async authenticateWithToken(token: string): Promise<void> {
-    try {
-      this.#broker = this.#services.authenticator.byToken(token);
-      this.#isAuthenticated = this.#hasAuthenticated = true;
-    } catch (thrown) {
-      await this.#delay(LIMITS.authFailureDelayMs);
-      throw thrown;
+  authenticateWithToken(token: string): Promise<void> {
+    return this.#attempt(
+      { mechanism: "token", claimedUser: null },
+      async () => this.#accept(this.#services.authenticator.byToken(token), "token"),
+    );
+  }
+
+  /** Runs one step of authentication. Steps never overlap, so a client cannot pipeline guesses. */
+  async #attempt<Result>(
+    exchange: Pick<Exchange, "mechanism" | "claimedUser">,
+    step: () => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#hasFailed || this.#isEvaluating) {
+      throw new SentinelError("invalid_request", "Another authentication attempt is in progress or has failed");
     }
+    this.#isEvaluating = true;
+    try {
+      return await step();
+    } catch (thrown) {
+      const { code, message: reason } = asSentinelError(thrown);
+      // Any other error, such as that of a node that is still starting, is not the client's fault.
+      const isRejected = code === "unauthenticated" || code === "overloaded";
+      if (isRejected) {
+        const attempt = { mechanism: exchange.mechanism, user: exchange.claimedUser, reason };
+        const event = code === "overloaded" ? "throttled" : "authentication_failed";
+        this.#services.authenticator.audit?.authenticationFailed(this.#origin, event, attempt);
+      }
+      await this.#delay(LIMITS.authFailureDelayMs);
+      this.#hasFailed = isRejected;
+      throw thrown;
+    } finally {
+      this.#isEvaluating = false;
+    }
+  }
+
+  #accept(broker: CallerDispatcher, mechanism: string): void {
+    this.#broker = broker;
+    this.#isAuthenticated = this.#hasAuthenticated = true;
+    this.#recordSuccess(mechanism);
+  }
+
+  #recordSuccess(mechanism: string): void {
+    this.#services.authenticator.audit?.authenticated(this.#origin, this.#broker.authorizer.principal, mechanism);
+  }
+
+  get #network(): string {
+    return networkOf(this.#origin.peer);
   }
 
   #scram(mechanism: ScramMechanism): Exchange {
@@ -115,24 +171,37 @@ export class SaslSession {
     const server = new ScramServer(
       mechanism,
       encodeBase64Url(nonce),
-      (user) => authenticator.scramCredential(mechanism, user),
+      (user) => authenticator.scramCredential(mechanism, exchange.claimedUser = user),
     );
-    return { evaluate: (message) => Promise.resolve(server.evaluate(message)) };
+    const exchange: Exchange = {
+      mechanism,
+      claimedUser: null,
+      evaluate: (message) => Promise.resolve(server.evaluate(message)),
+    };
+    return exchange;
   }
 
   /** The PLAIN message (RFC 4616) has the authorization identity, the user and the password, separated by zero bytes. */
   #plain(): Exchange {
-    return {
+    const { authenticator } = this.#services;
+    const exchange: Exchange = {
+      mechanism: "PLAIN",
+      claimedUser: null,
       evaluate: async (message) => {
         const [authorizationId, user, password, ...more] = (decodeUtf8(message) ?? "").split("\0");
         if (user === undefined || user === "" || password === undefined || more.length > 0) return null;
         if (password.length > LIMITS.passwordCharsMax || (authorizationId !== "" && authorizationId !== user)) {
           return null;
         }
-        const isValid = await this.#services.authenticator.checkPassword(user, password);
+        exchange.claimedUser = user;
+        const isValid = await authenticator.throttle.inTurn(
+          this.#network,
+          () => authenticator.checkPassword(user, password),
+        );
         return isValid ? { reply: new Uint8Array(0), user } : null;
       },
     };
+    return exchange;
   }
 
   #delay(durationMs: number): Promise<void> {

@@ -3,7 +3,9 @@ import type { Terminal } from "../platform/terminal.ts";
 import { isoTime } from "./output.ts";
 
 export type LogLevel = "info" | "warn" | "error";
-export type Log = (level: LogLevel, message: string) => void;
+/** The machine-readable fields of an audit event. */
+type Fields = Readonly<Record<string, string | number>>;
+export type Log = (level: LogLevel, message: string, audit?: Fields) => void;
 const WAITING_LINES_MAX = 1_000;
 const CONTROLS = /[\p{Cc}\p{Zl}\p{Zp}]+/gu;
 
@@ -34,21 +36,24 @@ export function createLogger(terminal: Terminal, clock: Clock, format: "text" | 
     }
     isWriting = false;
   };
-  return (level, message) => {
-    if (waiting.length >= WAITING_LINES_MAX) {
+  return (level, message, audit) => {
+    // Audit events have extra room, so that a flood of other lines cannot displace them.
+    if (waiting.length >= WAITING_LINES_MAX * (audit === undefined ? 1 : 4)) {
       lost += 1;
       return;
     }
-    waiting.push(formatLine(format, clock.nowMs(), level, message));
+    waiting.push(formatLine(format, clock.nowMs(), level, message, audit));
     if (!isWriting) void write();
   };
 }
 
-function formatLine(format: "text" | "json", nowMs: number, level: LogLevel, message: string): string {
+function formatLine(format: "text" | "json", nowMs: number, level: LogLevel, message: string, audit?: Fields): string {
   const time = isoTime(nowMs);
   // Client names and paths are untrusted. Strip control characters to prevent forged lines and terminal escapes.
-  if (format === "text") return `${time} [${level.toUpperCase()}] ${message.replace(CONTROLS, " ")}\n`;
-  return `${JSON.stringify({ time, level, message }).replace(CONTROLS, escaped)}\n`;
+  if (format === "json") return `${JSON.stringify({ time, level, message, audit }).replace(CONTROLS, escaped)}\n`;
+  // The fields come first, so that a name in the message cannot imitate them.
+  const fields = audit === undefined ? "" : `audit=${JSON.stringify(audit).replace(CONTROLS, escaped)} `;
+  return `${time} [${level.toUpperCase()}] ${fields}${message.replace(CONTROLS, " ")}\n`;
 }
 
 /** Escapes the control characters that `JSON.stringify` leaves as they are. */

@@ -2,6 +2,7 @@
 import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
+import { withOrigin } from "../broker/dispatcher.ts";
 import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
@@ -137,7 +138,11 @@ async function runRoute(
  * request body is read.
  */
 function contextFor(app: HttpAppContext, route: Route, { request, context }: Exchange): HttpAppContext {
-  if (app.brokerFor === undefined) return app;
+  if (app.brokerFor === undefined) {
+    // Without authentication, reads and produce requests cause no audit events.
+    if (route.method === "GET" || route.acceptsIdempotencyKey === true) return app;
+    return { ...app, broker: withOrigin(app.broker, { protocol: "http", peer: context.peer }) };
+  }
   const authorization = request.headers.get("authorization");
   const certificateName = context.tls?.certificateName ?? null;
   if (route.isPublic === true && authorization === null && certificateName === null) return app;

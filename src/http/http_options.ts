@@ -12,6 +12,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Compression } from "../platform/compression.ts";
 import type { ProcessUsage } from "../platform/platform.ts";
 import type { Random } from "../platform/random.ts";
+import type { AuditLog } from "../security/audit_log.ts";
 
 /** The entries of `LIMITS` that the HTTP API enforces. `HttpAppOptions.limits` can override them. */
 export interface HttpLimits {
@@ -57,6 +58,7 @@ export interface NodeStatus {
   readonly eventLoop: EventLoopDelay;
   readonly requestTimes: RequestLatencies;
   readonly diskTimes: DiskLatencies;
+  readonly audit?: AuditLog;
   readonly usage?: () => ProcessUsage;
 }
 
@@ -84,8 +86,6 @@ export interface HttpAppOptions extends RequestAuthenticator {
   readonly node?: NodeStatus;
   /** Whether the dashboard shows controls that modify state. This is not access control: the API is unaffected. */
   readonly dashboardWrite?: boolean;
-  /** Called with the deleted topic and the client that deleted it, for logging. */
-  readonly onTopicDeleted?: (topic: string, by: string) => void;
   /** Called with the unexpected exception that caused a 500 response, for logging. */
   readonly onInternalError?: (requestId: string, thrown: unknown) => void;
 }

@@ -99,7 +99,6 @@ export async function deleteTopic(app: HttpAppContext, exchange: Exchange, path:
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   await app.broker.deleteTopic(topic);
-  app.onTopicDeleted?.(topic, `${exchange.context.peer} over HTTP`);
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }
 

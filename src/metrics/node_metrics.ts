@@ -1,10 +1,11 @@
 /** Process, disk and LSM store metrics. The number of series does not depend on the stored data. */
 import type { NodeStats } from "../broker/operations/cluster.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
+import { AUDIT_EVENTS, type AuditLog, CLIENT_PROTOCOLS } from "../security/audit_log.ts";
 import type { RequestLatencies } from "./request_latencies.ts";
 import type { LogDirectoryDescription } from "../partitions/types.ts";
 import type { ProcessUsage } from "../platform/platform.ts";
-import { counter, family, gauge, gauges, histograms } from "./prometheus_format.ts";
+import { counter, family, formatLabels, gauge, gauges, header, histograms } from "./prometheus_format.ts";
 import type { DiskLatencies } from "./instrumented_disk.ts";
 
 export interface NodeMetrics {
@@ -14,6 +15,7 @@ export interface NodeMetrics {
   readonly eventLoopDelay: LatencyHistogram;
   readonly requestTimes: RequestLatencies;
   readonly diskTimes: DiskLatencies;
+  readonly audit?: AuditLog;
   readonly usage?: ProcessUsage;
   readonly disk?: LogDirectoryDescription;
 }
@@ -44,7 +46,17 @@ export function nodeFamilies(node: NodeMetrics, stageLatencies: ProduceStageLate
       eventLoopDelay,
     ]]) +
     processFamilies(startedAtMs, usage) +
-    diskFamilies(disk);
+    diskFamilies(disk) +
+    (node.audit === undefined ? "" : auditFamily(node.audit));
+}
+
+function auditFamily(audit: AuditLog): string {
+  const name = "sentinel_audit_events_total";
+  const samples = AUDIT_EVENTS.flatMap((event) =>
+    CLIENT_PROTOCOLS.map((protocol) => `${name}${formatLabels({ event, protocol })} ${audit.count(protocol, event)}\n`)
+  );
+  const help = "Authentications, failed and throttled attempts, denied operations and administrative changes";
+  return `${header(name, "counter", help)}${samples.join("")}\n`;
 }
 
 /** The `process_*` metrics use the names and help texts of the official Prometheus client libraries. */

@@ -3,6 +3,7 @@ import { type Acl, type AclFilter, type AclRule, ANY_NAME, type Operation, type 
 import { SentinelError } from "../base/errors.ts";
 import type { Owner } from "../base/fair_share.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
+import type { AuditLog } from "./audit_log.ts";
 
 /** The identity behind a connection or an HTTP request. */
 export type Principal =
@@ -52,8 +53,8 @@ export interface Authorizer {
   authenticationError(): SentinelError | null;
   /** A null `name` checks whether the operation is allowed on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
-  /** Records an action of the client in the audit log, for example "deleted topic orders". */
-  readonly audit?: (action: string) => void;
+  /** Receives the client's denied requests and administrative changes. */
+  readonly audit?: AuditLog | undefined;
 }
 
 /** Allows everything. Used for the administrator, and for anonymous clients of a broker without a secret. */

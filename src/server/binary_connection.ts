@@ -26,6 +26,8 @@ export interface ProtocolSession {
   handle(body: Uint8Array, refCount: RefCount | null): Promise<readonly Uint8Array[] | null>;
   /** False until the client has authenticated. Undefined if authentication is not required. */
   readonly isSignedIn?: boolean;
+  /** True after a failed authentication. As in Kafka, the connection then closes once the error has been sent. */
+  readonly hasFailedAuthentication?: boolean;
   /** The monotonic time until which the connection reads nothing, because the client exceeded a quota. */
   readonly pausedUntilMs?: number;
   /** True if responses must be sent in request order (Kafka), false if they can be reordered (native). */
@@ -368,6 +370,7 @@ export class BinaryConnection {
       this.#replies.push({ session, slices, heldBytes });
       if (!this.#isWriting) void this.#writeReplies();
     }
+    if (session.hasFailedAuthentication === true) this.finish();
     this.#hold();
     this.#resumeReading?.();
     this.#closeIfDone();

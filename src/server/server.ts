@@ -13,6 +13,7 @@ import type { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
+import { auditRequests } from "../broker/request_audit.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { strayDirectoryMessage } from "../partitions/replica_reconciler.ts";
 import type { OpenReport } from "../partitions/topic_registry.ts";
@@ -21,6 +22,7 @@ import { SaslSession } from "../broker/sasl_session.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { RequestLatencies } from "../metrics/request_latencies.ts";
+import { type AuditFields, AuditLog } from "../security/audit_log.ts";
 import { TieredStorage } from "../tiered_storage/tiered_storage.ts";
 import { createHttpApp, type HttpApp } from "../http/app.ts";
 import { DiskLatencies, instrumentDisk } from "../metrics/instrumented_disk.ts";
@@ -65,7 +67,8 @@ export type StartStep =
   | { readonly step: "listening"; readonly listener: "binary" | "http"; readonly address: Address };
 
 export interface ServerHooks {
-  readonly log: (level: LogLevel, message: string) => void;
+  /** `audit` is set for the events of the audit log. */
+  readonly log: (level: LogLevel, message: string, audit?: AuditFields) => void;
   readonly onStep?: (step: StartStep) => void;
   /** Resolves when shutdown is requested, which aborts waiting for peers. */
   readonly shutdownRequested?: Promise<void>;
@@ -174,13 +177,12 @@ async function startParts(
     throw thrown;
   }
   hooks.onStep?.({ step: "recovered", report });
-  const onAudit = (line: string): void => hooks.log("info", line);
   const authenticator = await Authenticator.open({
     broker: broker.routed,
     securityStore: broker.securityStore,
     platform,
     adminPasswords,
-    onAudit,
+    audit: new AuditLog(clock, hooks.log),
   });
   // Kafka clients connect to the leaders themselves, so their requests are not forwarded.
   const kafkaAuthenticator = authenticator.to(broker);
@@ -350,36 +352,35 @@ class ServerParts implements Server {
     const requestsMs = deadlineMs * 0.8;
     await Promise.all([...this.#binaryListeners, this.#httpListener].map((listener) => listener?.stop(requestsMs)));
     for (const cancel of this.#cancelTimers) cancel();
+    this.#authenticator.audit?.flush();
     await Promise.all([this.#bucket?.close(), this.broker.close()]);
     await this.#node?.close();
   }
 
-  /** Deleting a topic is irreversible, so it is logged. */
-  readonly #onTopicDeleted = (topic: string, by: string): void =>
-    this.#hooks.log("info", `Topic ${topic} was deleted by ${by}`);
-
   /** Authentication for HTTP and gRPC, where each request carries its own token. */
-  get #callers(): RequestAuthenticator {
+  #callers(protocol: "http" | "grpc"): RequestAuthenticator {
     const authenticator = this.#authenticator;
     if (!authenticator.requiresCredentials) return { broker: authenticator.anonymous };
     return {
       broker: authenticator.anonymous,
-      brokerFor: ({ authorization, certificateName, peer }) => {
+      brokerFor: auditRequests(authenticator.audit!, protocol, ({ authorization, certificateName, peer }) => {
         const { notReadyError } = this.broker.securityStore;
         if (notReadyError !== null) throw notReadyError;
         return authorization === null && certificateName !== null
           ? authenticator.byCertificate(certificateName, addressOfPeer(peer))
           : authenticator.byToken(bearerToken(authorization));
-      },
+      }),
     };
   }
 
   /** Creates the SASL session of a connection, or returns null if authentication is not required. */
-  #openSaslSession(authenticator: Authenticator, peer: string, tls: TlsPeer | null): SaslSession | null {
+  #openSaslSession(protocol: "kafka" | "native", peer: string, tls: TlsPeer | null): SaslSession | null {
+    const authenticator = protocol === "kafka" ? this.#kafkaAuthenticator : this.#authenticator;
     if (!authenticator.requiresCredentials) return null;
     const { clock, random } = this.#platform;
     const isPrivate = tls !== null || isLoopbackHost(peer.slice(0, peer.lastIndexOf(":")));
     return new SaslSession({ authenticator, clock, random }, {
+      protocol,
       peer,
       isPrivate,
       certificateName: tls?.certificateName ?? null,
@@ -404,7 +405,6 @@ class ServerParts implements Server {
       fetchSessions,
       readMemory: budget.responses,
       requestTimes: this.#requestTimes,
-      onTopicDeleted: this.#onTopicDeleted,
       onInternalError,
     };
     const kafkaHandlers = new HandlerRegistry(KAFKA_HANDLERS);
@@ -420,7 +420,7 @@ class ServerParts implements Server {
       openNativeSession: (peer, tls) =>
         new NativeSession({
           broker: this.#authenticator.anonymous,
-          saslSession: this.#openSaslSession(this.#authenticator, peer, tls),
+          saslSession: this.#openSaslSession("native", peer, tls),
           clock,
           compression,
           nodeId,
@@ -428,19 +428,18 @@ class ServerParts implements Server {
           brokerName: `${PROGRAM_NAME}/${PROGRAM_VERSION}`,
           requestTimes: this.#requestTimes,
           readMemory: budget.responses,
-          onTopicDeleted: this.#onTopicDeleted,
           onInternalError,
           onUnread,
         }),
       openKafkaSession: (peer, tls) =>
         new KafkaSession(
-          { ...kafkaServices, saslSession: this.#openSaslSession(this.#kafkaAuthenticator, peer, tls) },
+          { ...kafkaServices, saslSession: this.#openSaslSession("kafka", peer, tls) },
           kafkaHandlers,
           peer,
         ),
       openGrpcSession: (hooks, peer, tls) =>
         new GrpcSession({
-          ...this.#callers,
+          ...this.#callers("grpc"),
           clock: this.broker.clusterClock,
           compression,
           requestTimes: this.#requestTimes,
@@ -461,7 +460,7 @@ class ServerParts implements Server {
     const { clock, compression, random, httpServer, runtime, processUsage: usage } = this.#platform;
     const { host, httpPort, advertise, corsOrigin, httpName, httpIdleTimeoutMs, durability, memory } = this.#settings;
     const app = createHttpApp({
-      ...this.#callers,
+      ...this.#callers("http"),
       clock,
       random,
       compression,
@@ -482,10 +481,10 @@ class ServerParts implements Server {
         eventLoop: this.#eventLoop,
         requestTimes: this.#requestTimes,
         diskTimes: this.#diskTimes,
+        audit: this.#authenticator.audit!,
         ...(usage === undefined ? {} : { usage }),
       },
       dashboardWrite: this.#settings.dashboardWrite,
-      onTopicDeleted: this.#onTopicDeleted,
       corsOrigins: corsOrigin,
       ...(httpName === undefined ? {} : { httpName }),
     });

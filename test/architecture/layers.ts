@@ -65,7 +65,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "partitions",
     "broker",
   ],
-  "metrics": ["platform", "partitions", "coordinator", "broker"],
+  "metrics": ["platform", "security", "partitions", "coordinator", "broker"],
   "protocols/native/wire": ["bytes", "cbor", "records", "sasl"],
   "protocols/native": [
     "bytes",
@@ -130,6 +130,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "storage/segments",
     "cluster",
     "broker",
+    "security",
     "partitions",
     "tiered_storage",
     "metrics",

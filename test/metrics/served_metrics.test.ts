@@ -8,9 +8,8 @@ import { currentPlatform } from "../adapters/current.ts";
 
 async function open() {
   const platform = currentPlatform({ memory: true });
-  const logged: string[] = [];
   const settings = settingsWith({ port: 0, httpPort: 0, data: "/memory", partitions: 2 });
-  const server = await startServer(platform, settings, { log: (_level, text) => void logged.push(text) });
+  const server = await startServer(platform, settings, { log: () => {} });
   const http = `http://127.0.0.1:${server.http.port}`;
   const client = await connectNative(platform.network, platform.clock, server.binary, { clientName: "tester" });
   const send = async (method: string, path: string, body?: unknown): Promise<number> => {
@@ -25,7 +24,7 @@ async function open() {
     client.close();
     await server.stop(1_000);
   };
-  return { client, send, metrics, logged, [Symbol.asyncDispose]: close };
+  return { client, send, metrics, [Symbol.asyncDispose]: close };
 }
 
 test("/metrics counts requests by protocol and type, and produce requests by stage", async () => {
@@ -69,15 +68,4 @@ test("/metrics returns only the collectors selected by ?collect", async () => {
   assert.doesNotMatch(partitions, /^sentinel_uptime_seconds /m);
   assert.match(partitions, /^sentinel_partition_size_bytes\{topic="orders",partition="1"\} 0$/m);
   assert.equal(await opened.send("GET", "/metrics?collect=everything"), 422);
-});
-
-test("the audit log records which client deleted a topic", async () => {
-  await using opened = await open();
-  for (const topic of ["a", "b"]) await opened.send("PUT", `/v1/topics/${topic}`);
-  await opened.send("DELETE", "/v1/topics/a");
-  await opened.client.deleteTopic("b");
-  const [first, second, ...others] = opened.logged;
-  assert.match(first!, /^Topic a was deleted by 127\.0\.0\.1:\d+ over HTTP$/);
-  assert.match(second!, /^Topic b was deleted by 127\.0\.0\.1:\d+, native client tester$/);
-  assert.deepEqual(others, []);
 });

@@ -78,6 +78,7 @@ test("each Kafka API checks the ACLs in required_acls.ts and runs no protected o
         const view = broker.forCaller(authorizer);
         // Computing the authorized operations for a response does not count as an ACL that the request requires.
         view.security.allowed = (operations) => operations;
+        view.withClientId = () => view;
         await sendKafka(view, api, version, random, topicId);
       }
     }

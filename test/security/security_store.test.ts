@@ -159,6 +159,7 @@ test("SaslSession lets a client with a certificate authenticate once as another 
   const { clock } = opened;
   const services = { authenticator: await openAuthenticator(opened), clock, random: platform.random };
   const session = new SaslSession(services, {
+    protocol: "kafka",
     peer: "127.0.0.1:5",
     isPrivate: true,
     certificateName: "CN=app",
@@ -171,7 +172,12 @@ test("SaslSession lets a client with a certificate authenticate once as another 
   deepEqual(session.broker.authorizer.principal, { kind: "user", name: "admin" });
   equal(session.canStart, false);
 
-  const open = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
+  const open = new SaslSession(services, {
+    protocol: "kafka",
+    peer: "127.0.0.1:5",
+    isPrivate: false,
+    certificateName: null,
+  });
   deepEqual([open.isAuthenticated, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
 });
 
@@ -182,7 +188,12 @@ test("SaslSession delays an authentication failure and does not reveal whether t
   const services = { authenticator: await openAuthenticator(opened), clock, random: platform.random };
   const messages: unknown[] = [];
   for (const user of ["app", "nobody"]) {
-    const session = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
+    const session = new SaslSession(services, {
+      protocol: "kafka",
+      peer: "127.0.0.1:5",
+      isPrivate: true,
+      certificateName: null,
+    });
     ok(session.begin("PLAIN"));
     const pending = clock.pending;
     const failure = session.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>

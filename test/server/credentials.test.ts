@@ -1,10 +1,6 @@
 /** Tests authentication and authorization over every protocol, against a real broker with a secret. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { memoryDisk } from "../../adapters/memory/disk.ts";
-import { settingsWith } from "../../src/base/settings.ts";
-import { connectNative } from "../../src/client/native/native_client.ts";
-import type { Credentials } from "../../src/client/native/security_admin.ts";
 import { createAclsApi } from "../../src/protocols/kafka/wire/messages/create_acls.ts";
 import { deleteAclsApi } from "../../src/protocols/kafka/wire/messages/delete_acls.ts";
 import { describeAclsApi } from "../../src/protocols/kafka/wire/messages/describe_acls.ts";
@@ -13,43 +9,11 @@ import { describeUserScramCredentialsApi } from "../../src/protocols/kafka/wire/
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
 import { saltPassword } from "../../src/sasl/scram.ts";
-import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import type { MessageInput } from "../../src/schema/message_schema.ts";
-import { startServer } from "../../src/server/server.ts";
-import { currentPlatform } from "../adapters/current.ts";
-import { KafkaConnection } from "./kafka_connection.ts";
+import type { KafkaConnection } from "./kafka_connection.ts";
+import { openServer } from "./secured_server.ts";
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
-
-async function openServer() {
-  const disk = memoryDisk();
-  const platform = { ...currentPlatform({ memory: true }), disk, files: disk };
-  const secret = generateSecret(platform.random);
-  await platform.disk.createDirectory("/");
-  const file = await platform.disk.open("/secret", "create");
-  await file.writeAt(0, [utf8(`${secret}\n`)]);
-  await file.close();
-  const lines: string[] = [];
-  const settings = settingsWith({ data: "/data", port: 0, httpPort: 0, memory: true, secretFile: "/secret" });
-  const server = await startServer(platform, settings, { log: (_level, line) => lines.push(line) });
-  const password = (adminPasswords(secret) as readonly string[])[0]!;
-  return {
-    platform,
-    secret,
-    password,
-    lines,
-    admin: { user: "admin", password, platform } satisfies Credentials,
-    native: (credentials?: Credentials) =>
-      connectNative(platform.network, platform.clock, server.binary, credentials === undefined ? {} : { credentials }),
-    http: async (path: string, token?: string) => {
-      const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-      const response = await fetch(`http://127.0.0.1:${server.http.port}${path}`, { headers });
-      return { status: response.status, text: await response.text(), headers: response.headers };
-    },
-    kafka: () => KafkaConnection.open(platform, server.binary),
-    [Symbol.asyncDispose]: () => server.stop(1_000),
-  };
-}
 
 test("server allows only health checks without credentials, and accepts tokens until they are revoked", async () => {
   await using server = await openServer();
@@ -103,11 +67,12 @@ test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothin
   equal(await anonymous.ask(metadataApi, 12, topics), null);
   match(server.lines.join("\n"), /Metadata request rejected: .*credentials/);
   for (const sign of ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] as const) {
-    const client = await server.kafka();
-    const authenticate = (password: string) =>
+    const [rejected, client] = [await server.kafka(), await server.kafka()];
+    const authenticate = (client: KafkaConnection, password: string) =>
       sign === "PLAIN" ? client.plain("app", password) : client.scram(platform, sign, "app", password);
-    equal(await authenticate("wrong"), 58, sign);
-    equal(await authenticate("right"), 0, sign);
+    equal(await authenticate(rejected, "wrong"), 58, sign);
+    rejected.close();
+    equal(await authenticate(client, "right"), 0, sign);
     equal((await client.ask(metadataApi, 12, topics))!.brokers.length, 1);
     client.close();
   }
@@ -271,7 +236,7 @@ test("server exposes no secret in logs, metrics, settings or responses", async (
   admin.close();
 });
 
-test("server writes an audit log of security changes and topic deletions, but not of rejected requests", async () => {
+test("server writes an audit log of security changes and topic changes, and not of failed ones", async () => {
   await using server = await openServer();
   const admin = await server.native(server.admin);
   const rule = { permission: "allow", operation: "all", resource: "topic", pattern: "literal", name: "a" } as const;
@@ -289,14 +254,20 @@ test("server writes an audit log of security changes and topic deletions, but no
   await admin.security.removeUser("ada");
   await rejects(admin.security.removeUser("ada"));
   for (const client of [admin, deploy]) client.close();
-  deepEqual(server.lines.filter((line) => /^(User|Token) /.test(line)).map((line) => line.split(":")[0]), [
-    `User admin created token ${id}`,
-    "Token deploy deleted topic a",
-    `User admin revoked token ${id}`,
-    "User admin set the password of user ada",
-    "User admin created ACLs",
-    "User admin deleted ACLs",
-    "User admin changed quotas",
-    "User admin removed user ada",
-  ]);
+  deepEqual(
+    server.lines.filter((line) => /^(User|Token) \w+ (?!authenticated|was denied)/.test(line)).map((line) =>
+      line.split(":")[0]
+    ),
+    [
+      `User admin created token ${id}`,
+      "Token deploy created topic a",
+      "Token deploy deleted topic a",
+      `User admin revoked token ${id}`,
+      "User admin set the password of user ada",
+      "User admin created ACLs",
+      "User admin deleted ACLs",
+      "User admin changed quotas",
+      "User admin removed user ada",
+    ],
+  );
 });

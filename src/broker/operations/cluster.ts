@@ -113,7 +113,13 @@ export const CLUSTER_OPERATIONS = {
   }),
 
   /** Alters dynamic broker configs. Fails with `invalid_request` for a read-only config or an invalid value. */
-  alterBrokerConfig: operation({ handle: alterBrokerConfig, acl: onCluster("alter_configs"), route: "local" }),
+  alterBrokerConfig: operation({
+    handle: alterBrokerConfig,
+    acl: onCluster("alter_configs"),
+    route: "local",
+    audit: ([change, options]) =>
+      options?.validateOnly === true ? null : `altered broker configs: ${JSON.stringify(change)}`,
+  }),
 
   /** Returns the path of the data directory, and the size and free space of its file system. */
   describeLogDirectory: operation({
@@ -169,6 +175,8 @@ export const PLACEMENT_OPERATIONS = {
     },
     acl: onCluster("alter"),
     route: "local",
+    audit: ([topic, partition], outcome) =>
+      outcome === "elected" ? `elected the preferred leader of ${partitionName(topic, partition)}` : null,
   }),
 
   /**
@@ -185,6 +193,7 @@ export const PLACEMENT_OPERATIONS = {
     rpcName: "reassign",
     idempotent: true,
     awaitMetadata: "this_node",
+    audit: ([topic, reassignments]) => `reassigned partitions of ${topic}: ${JSON.stringify(reassignments)}`,
   }),
 
   /**
@@ -199,6 +208,7 @@ export const PLACEMENT_OPERATIONS = {
     },
     acl: onCluster("alter"),
     route: "local",
+    audit: ([bytesPerSecond]) => `set the reassignment throttle to ${bytesPerSecond} bytes per second`,
   }),
 
   /** Returns the voters and observers of the metadata log, and how far each has replicated it. */
@@ -229,6 +239,7 @@ export const PLACEMENT_OPERATIONS = {
     rpcName: "removeNode",
     idempotent: true,
     awaitMetadata: "this_node",
+    audit: ([id]) => `started the removal of node ${id}`,
   }),
 
   /**
@@ -247,6 +258,7 @@ export const PLACEMENT_OPERATIONS = {
     rpcName: "cancelRemoval",
     idempotent: true,
     awaitMetadata: "this_node",
+    audit: ([id]) => `canceled the removal of node ${id}`,
   }),
 
   /**
@@ -265,6 +277,7 @@ export const PLACEMENT_OPERATIONS = {
     rpcName: "fenceNode",
     idempotent: true,
     awaitMetadata: "all_nodes",
+    audit: ([id]) => `fenced node ${id}`,
   }),
 
   /** Returns the reassignments that spread partitions evenly over the nodes, and starts them unless it is a dry run. */
@@ -275,6 +288,7 @@ export const PLACEMENT_OPERATIONS = {
     },
     acl: onCluster("alter"),
     route: "local",
+    audit: ([isDryRun], started) => isDryRun ? null : `started ${started.length} reassignments to balance the cluster`,
   }),
 
   /** Asks every node that is up for its state, and decides whether any one node can be stopped. */

@@ -114,7 +114,7 @@ export const GROUP_OPERATIONS = {
     ...ofGroup("commitOffsets"),
     idempotent: true,
     intercept: async (caller, [groupId, member, partitions, options], next) => {
-      const allowed = partitions.filter(({ topic }) => caller.allows("read", "topic", topic));
+      const allowed = partitions.filter(({ topic }) => caller.authorize("read", "topic", topic) === null);
       return withDeniedPartitions(partitions, allowed, await next([groupId, member, allowed, options]));
     },
   }),
@@ -153,9 +153,13 @@ export const GROUP_OPERATIONS = {
     ...ofGroup("deleteOffsets"),
     idempotent: true,
     intercept: async (caller, [groupId, partitions], next) => {
-      const allowed = partitions.filter(({ topic }) => caller.allows("read", "topic", topic));
+      const allowed = partitions.filter(({ topic }) => caller.authorize("read", "topic", topic) === null);
       const outcomes = await next([groupId, allowed]);
       return typeof outcomes === "string" ? outcomes : withDeniedPartitions(partitions, allowed, outcomes);
+    },
+    audit: ([groupId], outcomes) => {
+      const count = typeof outcomes === "string" ? 0 : outcomes.filter(({ error }) => error === null).length;
+      return count === 0 ? null : `deleted ${count} committed offsets of group ${groupId}`;
     },
   }),
 
@@ -183,6 +187,7 @@ export const GROUP_OPERATIONS = {
     acl: onGroup("delete"),
     denied: (code) => code,
     ...ofGroup("delete"),
+    audit: ([groupId], error) => error === null ? `deleted group ${groupId}` : null,
   }),
 
   /** Like `ownLags`, omits each lag whose group or topic the caller may not describe. */

@@ -81,7 +81,7 @@ interface ClientSteps<Args, Result> {
   /** Wraps the rest of the call, `next`, in a step that depends on the caller, such as authorizing individual items. */
   readonly intercept?: (caller: Caller, args: Args, next: (args: Args) => Result) => Result;
   /** Returns the audit log line for a successful call, or null for none. It must not contain tokens or passwords. */
-  readonly audit?: (args: Args, value: Resolved<Result>, caller: Caller) => string | null;
+  readonly audit?: (args: Args, value: Resolved<Result>) => string | null;
 }
 
 interface Handler<Args extends unknown[], Result> {

@@ -192,6 +192,7 @@ export const RECORD_OPERATIONS = {
     route: "leader",
     rpcName: "deleteRecordsBefore",
     idempotent: true,
+    audit: ([topic, partition], start) => describeDeletion(topic, partition, start),
   }),
 
   /**
@@ -214,6 +215,8 @@ export const RECORD_OPERATIONS = {
     },
     acl: onTopic("delete"),
     route: "local",
+    audit: ([topic, partition], start) =>
+      start === "policy_violation" ? null : describeDeletion(topic, partition, start),
   }),
 };
 
@@ -479,6 +482,10 @@ async function trimLog(node: BrokerNode, topic: string, partition: PartitionId, 
   node.assertRunning();
   assertNotInternal(topic);
   return await deleteRecordsBefore(node.leaderReplica(topic, partition), offset);
+}
+
+function describeDeletion(topic: string, partition: PartitionId, logStart: Offset): string {
+  return `deleted the records of ${topic}-${partition} before offset ${logStart}`;
 }
 
 function hasDeletePolicy(node: BrokerNode, topic: Topic): boolean {

@@ -28,6 +28,7 @@ export const TOPIC_OPERATIONS = {
     handle: createTopic,
     acl: (caller, [name]) => caller.authorizeCreate(name),
     route: async (node, args) => await withLeaderStates(node, await createTopic(node, ...args)),
+    audit: ([name, options = {}]) => `created topic ${name}: ${JSON.stringify(options)}`,
   }),
 
   /** Runs the validation of `createTopic` without creating anything. The returned topic id is not reserved. */
@@ -47,8 +48,7 @@ export const TOPIC_OPERATIONS = {
     },
     acl: onTopic("delete"),
     route: "local",
-    // Only the client's address identifies an anonymous caller, and the protocol handler logs that.
-    audit: ([name], _, caller) => caller.authorizer.principal.kind === "anonymous" ? null : `deleted topic ${name}`,
+    audit: ([name]) => `deleted topic ${name}`,
   }),
 
   /** Adds partitions to a topic or changes its config. */
@@ -56,6 +56,7 @@ export const TOPIC_OPERATIONS = {
     handle: alterTopic,
     acl: authorizeChange,
     route: async (node, args) => await withLeaderStates(node, await alterTopic(node, ...args)),
+    audit: ([name, change]) => `altered topic ${name}: ${JSON.stringify(change)}`,
   }),
 
   /** Runs the validation of `alterTopic` without changing anything. */

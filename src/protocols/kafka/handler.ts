@@ -34,8 +34,6 @@ export interface KafkaServices {
   /** Called for every internal error (a bug in the broker), so that it is logged. */
   readonly onInternalError: (error: SentinelError) => void;
   readonly requestTimes?: RequestLatencies;
-  /** Called with the topic name and a description of the client after a topic is deleted, so that it is logged. */
-  readonly onTopicDeleted?: (topic: string, by: string) => void;
 }
 
 /** The context of a single request. */

@@ -72,16 +72,21 @@ export class KafkaSession {
   #fatalError: SentinelError | null = null;
   #isEnded = false;
   #pausedUntilMs = -Infinity;
-  readonly #view = new ClientIdCache();
+  readonly #view: ClientIdCache;
 
   constructor(services: KafkaServices, registry: HandlerRegistry, peer: string) {
     this.#services = services;
     this.#registry = registry;
     this.#peer = peer;
+    this.#view = new ClientIdCache({ protocol: "kafka", peer });
   }
 
   get isSignedIn(): boolean {
     return this.#services.saslSession?.isAuthenticated !== false;
+  }
+
+  get hasFailedAuthentication(): boolean {
+    return this.#services.saslSession?.hasFailed === true;
   }
 
   /** The time (monotonic clock) until which the client is throttled for exceeding a quota. */

@@ -30,8 +30,6 @@ export interface NativeSessionOptions {
   readonly requestTimes?: RequestLatencies;
   /** The read memory budget shared by all connections. It applies in addition to the connection's `replyBudget`. */
   readonly readMemory?: ReadMemory;
-  /** Called with the topic name and a description of the client after a topic is deleted, so that it is logged. */
-  readonly onTopicDeleted?: (topic: string, by: string) => void;
   /** Called for each request that failed before reaching the broker, whose own counters do not include it. */
   readonly onUnread?: () => void;
 }

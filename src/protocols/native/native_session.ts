@@ -95,7 +95,7 @@ export class NativeSession {
 
   constructor(options: NativeSessionOptions) {
     const connection = { clientName: "native" };
-    const view = new ClientIdCache();
+    const view = new ClientIdCache({ protocol: "native", peer: options.peer ?? "" });
     this.#context = {
       ...options,
       get broker() {
@@ -114,6 +114,10 @@ export class NativeSession {
 
   get isSignedIn(): boolean {
     return this.#context.saslSession?.isAuthenticated !== false;
+  }
+
+  get hasFailedAuthentication(): boolean {
+    return this.#context.saslSession?.hasFailed === true;
   }
 
   /** Resolves to the reply frame. Never rejects: a failure becomes an error reply, and the connection stays open. */

@@ -19,7 +19,6 @@ export async function handleCreateTopic(context: HandlerContext, payload: Uint8A
 export async function handleDeleteTopic(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { topic } = readPayload(payload, deleteTopicRequest);
   await context.broker.deleteTopic(topic);
-  context.onTopicDeleted?.(topic, `${context.peer}, native client ${context.connection.clientName}`);
   return {};
 }
 

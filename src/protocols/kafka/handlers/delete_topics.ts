@@ -92,7 +92,6 @@ async function deleteTopic(
       return topicResult(requested, invalid("The provided topic name maps to an ID that was already supplied."));
     }
     await withTimeout(clock, timeoutMs, () => broker.deleteTopic(name, topicId));
-    context.onTopicDeleted?.(name, `${context.peer}, Kafka client ${context.clientId ?? "(no client id)"}`);
     return topicResult({ name, topicId }, NO_ADMIN_ERROR);
   } catch (thrown) {
     return topicResult({ name, topicId: topicId ?? requested.topicId }, adminError(thrown, context));
