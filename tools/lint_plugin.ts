@@ -248,6 +248,17 @@ const noEnum = coreRule((context) => ({
   },
 }));
 
+const noBytesInstanceof = coreRule((context) => ({
+  BinaryExpression(node) {
+    if (node.operator !== "instanceof" || node.right.type !== "Identifier" || node.right.name !== "Uint8Array") return;
+    context.report({
+      node,
+      message: "The core uses instanceof Uint8Array",
+      hint: "Use isBytes from bytes/is_bytes.ts, which also recognizes arrays of another realm, as under jsdom.",
+    });
+  },
+}));
+
 const plugin: Deno.lint.Plugin = {
   name: "core",
   rules: {
@@ -260,6 +271,7 @@ const plugin: Deno.lint.Plugin = {
     "no-finally-call": noFinallyCall,
     "no-plain-error": noPlainError,
     "no-enum": noEnum,
+    "no-bytes-instanceof": noBytesInstanceof,
   },
 };
 

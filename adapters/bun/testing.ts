@@ -2,6 +2,7 @@
 import { startTestBroker } from "../../src/server/test_broker.ts";
 import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
 import { memoryDisk } from "../memory/disk.ts";
+import { logErrors } from "../node/log_errors.ts";
 import { bunPlatform } from "./platform.ts";
 
 export type { TestBroker, TestBrokerOptions };
@@ -23,5 +24,8 @@ export type { TestBroker, TestBrokerOptions };
  */
 export function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   const inMemory = options.memory ?? options.dataPath === undefined;
-  return startTestBroker(bunPlatform(inMemory ? { disk: memoryDisk() } : {}), options);
+  return startTestBroker(bunPlatform(inMemory ? { disk: memoryDisk() } : {}), {
+    ...options,
+    log: options.log ?? logErrors,
+  });
 }

@@ -2,6 +2,7 @@
 import { startTestBroker } from "../../src/server/test_broker.ts";
 import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
 import { memoryDisk } from "../memory/disk.ts";
+import { logErrors } from "./log_errors.ts";
 import { nodeVersionError } from "./node_version.ts";
 import { nodePlatform } from "./platform.ts";
 
@@ -26,5 +27,8 @@ export function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker
   const versionError = nodeVersionError();
   if (versionError !== null) return Promise.reject(new Error(versionError));
   const inMemory = options.memory ?? options.dataPath === undefined;
-  return startTestBroker(nodePlatform(inMemory ? { disk: memoryDisk() } : {}), options);
+  return startTestBroker(nodePlatform(inMemory ? { disk: memoryDisk() } : {}), {
+    ...options,
+    log: options.log ?? logErrors,
+  });
 }

@@ -1,7 +1,7 @@
 /** Encodes records as CBOR with cbor-x. The broker has an independent implementation, so each one tests the other. */
 import { Encoder } from "cbor-x";
 import type { HeaderValue, RecordInput } from "../../src/client/http/client_interface.ts";
-import { ReadRecord, type RecordCodec } from "../../src/client/http/record_codec.ts";
+import { ReadRecord, type RecordCodec, type Schedule } from "../../src/client/http/record_codec.ts";
 import { normalizeRecord } from "../../src/client/http/record_input.ts";
 
 /**
@@ -35,13 +35,14 @@ export const cborCodec: RecordCodec = {
   pageType: "application/cbor",
   streamType: "application/cbor-seq",
 
-  encodeRecord(record: RecordInput): Uint8Array {
+  encodeRecord(record: RecordInput, schedule?: Schedule): Uint8Array {
     const { key, value, headers, timestamp, partition } = normalizeRecord(record);
     const fields: Record<string, unknown> = { value, headers };
     if (key !== null) fields["key"] = key;
     // cbor-x would encode a number this large as a float.
     if (timestamp !== undefined) fields["timestamp"] = BigInt(timestamp);
     if (partition !== undefined) fields["partition"] = partition;
+    for (const [name, ms] of Object.entries(schedule ?? {})) fields[name] = BigInt(ms);
     // Copy the result, because cbor-x reuses its output buffer.
     return new Uint8Array(cbor.encode(fields));
   },

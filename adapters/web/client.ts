@@ -15,6 +15,7 @@ export type * from "../../src/client/http/client_interface.ts";
  * the next one when a node fails.
  * @param options Authentication, timeouts and retries.
  * @throws {TypeError} If a URL, header or token is malformed.
+ * @throws {ClientError} `invalid_parameter` if a URL is not an HTTP URL, or contains credentials.
  *
  * @example
  * ```ts

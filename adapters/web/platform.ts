@@ -4,6 +4,7 @@ import type { ClientPlatform } from "../../src/client/http/transport.ts";
 /** Looks up the globals on each call, because Workers reject an unbound `fetch` and tests replace globals. */
 export const webPlatform: ClientPlatform = {
   fetch: (url, init) => fetch(url, init),
+  logError: (message, error) => console.error(message, error),
   clock: {
     nowMs: () => Date.now(),
     monotonicMs: () => performance.now(),

@@ -15,7 +15,7 @@ export default {
     const value = new Uint8Array(await request.arrayBuffer());
     const headers = [...request.headers].filter(([name]) => STORED_HEADERS.includes(name));
     const idempotencyKey = request.headers.get("webhook-id") ?? request.headers.get("x-github-delivery") ?? undefined;
-    const [metadata] = await log.produce("events", { value, headers }, { idempotencyKey });
+    const metadata = await log.produce("events", { value, headers }, { idempotencyKey });
     return Response.json(metadata, { status: 202 });
   },
 };

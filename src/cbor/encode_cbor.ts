@@ -7,6 +7,7 @@
 import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
+import { isBytes } from "../bytes/is_bytes.ts";
 
 const TWO_POW_32 = 4_294_967_296;
 /** Small items are encoded in a shared buffer and copied out, because allocating a writer would dominate their cost. */
@@ -52,7 +53,7 @@ function writeItem(writer: ByteWriter, value: CborInput): void {
       return writeBigInt(writer, value);
     case "object":
       if (value === null) return writer.uint8(0xf6);
-      if (value instanceof Uint8Array) {
+      if (isBytes(value)) {
         writeHead(writer, 2, value.length);
         return writer.bytes(value);
       }

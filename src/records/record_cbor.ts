@@ -1,6 +1,7 @@
 /** The record encoding (record_encoding.ts) in CBOR, as returned by `decodeCbor` and accepted by `encodeCbor`. */
 import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
+import { isBytes } from "../bytes/is_bytes.ts";
 import type { StoredRecord } from "./record.ts";
 import { asObject, assembleRecord, type DecodedRecord, fieldError, isFieldError, textBytes } from "./record_fields.ts";
 
@@ -43,7 +44,7 @@ export function recordToCbor(record: StoredRecord, partition?: PartitionId): Cbo
 }
 
 function bytesFromCbor(value: unknown, pointer: string): Uint8Array | null | FieldError {
-  if (value === null || value instanceof Uint8Array) return value;
+  if (value === null || isBytes(value)) return value;
   if (typeof value === "string") return textBytes(value, pointer);
   return fieldError(pointer, "Expected a byte string, a text string or null");
 }

@@ -5,6 +5,7 @@ import type { FieldError } from "../base/errors.ts";
 import type { PartitionId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
+import { isBytes } from "../bytes/is_bytes.ts";
 import type { RecordHeader, RecordInput } from "./record.ts";
 
 /** A record decoded from a request body, with its explicit partition if it has one. */
@@ -19,7 +20,7 @@ const PARTITION_MAX = 2_147_483_647;
 /** Returns `value` if it is an object other than an array or a byte string, and null otherwise. */
 export function asObject(value: unknown): Readonly<Record<string, unknown>> | null {
   const isObject = typeof value === "object" && value !== null && !Array.isArray(value) &&
-    !(value instanceof Uint8Array);
+    !isBytes(value);
   return isObject ? value as Readonly<Record<string, unknown>> : null;
 }
 

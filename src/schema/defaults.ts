@@ -1,3 +1,4 @@
+import { isBytes } from "../bytes/is_bytes.ts";
 import { UUID_NONE } from "./schema_reader.ts";
 import type { Field, Fields, ScalarType } from "./field.ts";
 import { hasVersion } from "./versions.ts";
@@ -37,7 +38,7 @@ export function isDefault(field: Field, value: unknown): boolean {
   const expected = defaultOf(field);
   if (value === undefined || value === expected) return true;
   if (value === null || expected === null) return false;
-  if (field.isArray || value instanceof Uint8Array) return (value as { readonly length: number }).length === 0;
+  if (field.isArray || isBytes(value)) return (value as { readonly length: number }).length === 0;
   if (typeof field.element === "string") return false;
   const properties = value as Record<string, unknown>;
   return Object.entries(field.element).every(([name, nested]) => isDefault(nested, properties[name]));

@@ -2,6 +2,7 @@ import { assert } from "../base/assert.ts";
 import { parseUuid } from "../base/ids.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
+import { isBytes } from "../bytes/is_bytes.ts";
 
 const STRING_BYTES_MAX = 32_767;
 /** Shorter byte strings are copied, which is cheaper than an additional slice in the write. */
@@ -114,7 +115,7 @@ export class SchemaWriter extends ByteWriter {
   }
 
   #append(value: Uint8Array | readonly Uint8Array[]): void {
-    if (value instanceof Uint8Array) this.#appendOne(value);
+    if (isBytes(value)) this.#appendOne(value);
     else for (const part of value) this.#appendOne(part);
   }
 
@@ -130,7 +131,7 @@ export class SchemaWriter extends ByteWriter {
 }
 
 function lengthOf(value: Uint8Array | readonly Uint8Array[]): number {
-  if (value instanceof Uint8Array) return value.length;
+  if (isBytes(value)) return value.length;
   let length = 0;
   for (const part of value) length += part.length;
   return length;

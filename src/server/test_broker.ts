@@ -25,7 +25,7 @@ export async function startTestBroker(
     // Let the first consumer of a group start without waiting for other members.
     groupInitialRebalanceDelayMs: 0,
   });
-  const server: Server = await start(platform, settings, { log: () => {} });
+  const server: Server = await start(platform, settings, { log: options.log ?? (() => {}) });
   const stop = (): Promise<void> => server.stop(STOP_MS);
   return {
     kafka: `127.0.0.1:${server.binary.port}`,

@@ -19,6 +19,8 @@ export interface TestBrokerOptions {
   readonly storageEngine?: "log" | "lsm";
   /** Origins allowed by CORS, for browser tests: for example `http://localhost:5173`, or `*` for any. */
   readonly corsOrigins?: readonly string[];
+  /** Receives the broker's log. By default, errors go to `console.error` and other messages are discarded. */
+  readonly log?: (level: "info" | "warn" | "error", message: string) => void;
 }
 
 /**

@@ -74,6 +74,7 @@ const VIOLATIONS: readonly (readonly [rule: string, line: string])[] = [
   ["no-plain-error", `if (a) throw new Error("x");`],
   ["no-plain-error", `if (a) throw TypeError("x");`],
   ["no-enum", `enum Color { Red }`],
+  ["no-bytes-instanceof", `export const is = a instanceof Uint8Array;`],
 ];
 
 test("lint plugin reports each violation in src/, and none elsewhere", () => {

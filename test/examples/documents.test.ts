@@ -6,7 +6,7 @@ import { examplesOf, loadExample, runExample } from "./run_example.ts";
 
 test("docs/client.md examples print the output shown in their comments", async () => {
   const examples = await examplesOf("docs/client.md");
-  assert.equal(examples.length, 7);
+  assert.equal(examples.length, 8);
   for (const example of examples) {
     await using broker = await startBroker();
     await runExample(example, broker.http);

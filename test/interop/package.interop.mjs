@@ -12,7 +12,7 @@ import { BUN, DENO, ROOT, TSC } from "../../tools/paths.mjs";
 import { cacheDirectory, CannotRun, install } from "./suite.mjs";
 
 const NAME = "@sentinel-log/broker";
-const RUNNERS = ["vitest@5.1.2", "jest@30.5.2", "@sinonjs/fake-timers@15.5.0"];
+const RUNNERS = ["vitest@5.1.2", "jest@30.5.2", "jsdom@31.3.0", "@sinonjs/fake-timers@15.5.0"];
 const NODE_MAJORS = [22, 24];
 const COMMAND_MS_MAX = 5 * 60_000;
 
@@ -122,7 +122,10 @@ async function checkUnderNode(major, runners, project) {
   const bin = (path) => join(runners, "node_modules", path);
   const name = `Node.js ${run(project, node, ["--version"]).trim()}`;
   await check(`${name}: node --test`, () => run(project, node, ["--test", "node.test.mjs"], env));
-  await check(`${name}: vitest`, () => run(project, node, [bin("vitest/vitest.mjs"), "run", "vitest.test.mjs"], env));
+  await check(
+    `${name}: vitest`,
+    () => run(project, node, [bin("vitest/vitest.mjs"), "run", "vitest.test.mjs", "jsdom.test.mjs"], env),
+  );
   await check(`${name}: jest`, () => {
     const args = ["--rootDir", project, "--testMatch", "**/jest.test.cjs", "--testTimeout", "60000"];
     run(project, node, [bin("jest/bin/jest.js"), ...args], env);

@@ -7,6 +7,7 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { isBytes } from "../../bytes/is_bytes.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
 import { type Peers, type PendingCall, RpcError } from "../../cluster/peers.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
@@ -64,7 +65,7 @@ export class Relay implements Pick<Peers, "call"> {
       .catch(() => null);
     const announcement = response !== null && "value" in response ? response.value : null;
     // A direct announcement may be newer.
-    if (announcement instanceof Uint8Array && !this.#view.isUp(node)) {
+    if (isBytes(announcement) && !this.#view.isUp(node)) {
       this.#view.setRelay(node, via);
       this.#view.receive(node, announcement);
     } else this.#view.setRelay(node, null);

@@ -5,6 +5,7 @@
 import { asSentinelError, type ErrorCode, ERRORS, type FieldError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { isBytes } from "../../bytes/is_bytes.ts";
 import { type CborValue, decodeCbor, isCborError } from "../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../cbor/encode_cbor.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
@@ -76,7 +77,7 @@ function toCbor(value: unknown): CborInput {
     case "bigint":
       return { $: "bigint", is: String(value) };
     default:
-      return value === null || value instanceof Uint8Array ? value : objectToCbor(value as object);
+      return value === null || isBytes(value) ? value : objectToCbor(value as object);
   }
 }
 
@@ -101,14 +102,14 @@ function isData(field: unknown): boolean {
 }
 
 function fromCbor(value: CborValue): unknown {
-  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
+  if (typeof value !== "object" || value === null || isBytes(value)) return value;
   if (Array.isArray(value)) return value.map(fromCbor);
   const kind = value["$"];
   if (kind === undefined) return Object.fromEntries(Object.entries(value).map(([name, is]) => [name, fromCbor(is)]));
   const { is } = value;
   if (kind === "undefined") return undefined;
   if (kind === "bigint" && typeof is === "string" && /^-?\d{1,20}$/.test(is)) return BigInt(is);
-  if (kind === "batch" && is instanceof Uint8Array) return batchOf(is);
+  if (kind === "batch" && isBytes(is)) return batchOf(is);
   if (kind === "map") return new Map(entriesOf(is).map(([key, field]) => [fromCbor(key), fromCbor(field)]));
   if (kind === "object") return Object.fromEntries(entriesOf(is).map(([name, field]) => [name, fromCbor(field)]));
   if (kind === "error") return errorOf(is);

@@ -35,17 +35,29 @@ export interface ClientOptions {
  * A client for the HTTP API, created by `createClient`.
  *
  * Calls retry transient errors (network failures, timeouts, overload, leader changes) for `retryForMs`, and then reject
- * with a {@link ClientError}. An aborted call rejects with the reason of its signal.
+ * with a {@link ClientError}. An aborted call rejects with the reason of its signal. If `fetch` fails for a local
+ * reason, such as a bug in a custom `fetch`, the call rejects with that error at once.
  */
 export interface Client {
   /**
-   * Appends one record, or up to 10,000, in a single request of at most 4 MiB. Resolves when the broker has
-   * acknowledged them. Retries never create duplicates.
+   * Appends one record, and resolves with its partition and offset when the broker has acknowledged it. Retries never
+   * create duplicates.
+   *
+   * @throws {ClientError} `invalid_record` or `too_large` if the record is rejected, or `idempotency_mismatch` if
+   * `idempotencyKey` was used for a different request.
+   *
+   * @example
+   * ```ts
+   * const { partition, offset } = await client.produce("orders", { key: "u1", value: { total: 9 } });
+   * ```
+   */
+  produce(topic: string, record: RecordInput, options?: ProduceOptions): Promise<RecordMetadata>;
+  /**
+   * Appends up to 10,000 records in a single request of at most 4 MiB, or more if the topic's `max.message.bytes`
+   * allows it. An empty array sends no request.
    *
    * @returns The partition and offset of each record, in input order.
-   * @throws {ClientError} `invalid_record` or `too_large` if a record or the request is rejected, or
-   * `idempotency_mismatch` if `idempotencyKey` was used for a different request. If only some partitions fail, the
-   * records of the others may be stored.
+   * @throws {ClientError} As for one record. If only some partitions fail, the records of the others may be stored.
    *
    * @example
    * ```ts
@@ -56,11 +68,7 @@ export interface Client {
    * console.log(results); // [{ partition: 0, offset: 0 }, { partition: 0, offset: 1 }]
    * ```
    */
-  produce(
-    topic: string,
-    records: RecordInput | readonly RecordInput[],
-    options?: ProduceOptions,
-  ): Promise<RecordMetadata[]>;
+  produce(topic: string, records: readonly RecordInput[], options?: ProduceOptions): Promise<RecordMetadata[]>;
   /**
    * Creates a producer that batches records into few requests. Use it instead of `produce` for high throughput.
    *
@@ -89,11 +97,11 @@ export interface Client {
    */
   read(topic: string, options?: ReadOptions): Promise<Page>;
   /**
-   * Iterates over the records of a topic, in order within each partition. By default it waits for new records. After
-   * its first successful request, it then retries transient errors indefinitely and resumes where it left off. It
-   * commits no offsets.
+   * Iterates over the records of a topic, in order within each partition. By default it waits for new records, and
+   * for the topic if it does not exist yet. After its first response, it then retries transient errors indefinitely and
+   * resumes where it left off. It commits no offsets.
    *
-   * @throws {ClientError} The same errors as `read`.
+   * @throws {ClientError} The same errors as `read`, including `unknown_topic` if the topic is deleted.
    *
    * @example
    * ```ts
@@ -148,8 +156,40 @@ export interface Client {
    * ```
    */
   table(topic: string): Table;
+  /**
+   * Returns a typed view of a topic whose values are JSON. Unlike `produce`, it also encodes strings as JSON, so that
+   * `record.json()` returns every value as it was written. Sends no request.
+   *
+   * @example
+   * ```ts
+   * const orders = client.topic<{ total: number }>("orders");
+   * await orders.produce({ key: "u1", value: { total: 9 } });
+   * for await (const record of orders.consume()) console.log(record.json().total);
+   * ```
+   */
+  topic<Value = unknown>(name: string): JsonTopic<Value>;
   /** Topic administration. */
   readonly topics: Topics;
+}
+
+/**
+ * A topic whose values are JSON of the type `Value`, returned by {@link Client.topic}. Values are not validated. As
+ * always in JSON, a Date is read back as a string. Include `null` in `Value` if the topic has tombstones.
+ */
+export interface JsonTopic<Value> {
+  /** See {@link Client.produce}. */
+  produce(record: RecordInput<Value>, options?: ProduceOptions): Promise<RecordMetadata>;
+  produce(records: readonly RecordInput<Value>[], options?: ProduceOptions): Promise<RecordMetadata[]>;
+  /** See {@link Client.producer}. */
+  producer(options?: ProducerOptions): Producer<Value>;
+  /** See {@link Client.read}. */
+  read(options?: ReadOptions): Promise<Page<Value>>;
+  /** See {@link Client.consume}. */
+  consume(options?: ConsumeOptions): AsyncIterableIterator<StoredRecord<Value>>;
+  /** See {@link Client.consumePages}. */
+  consumePages(options?: ConsumeOptions): AsyncIterableIterator<Page<Value>>;
+  /** See {@link Client.table}. */
+  table(): Table<Value>;
 }
 
 /** Options that every call accepts. */
@@ -159,7 +199,7 @@ export interface CallOptions {
 }
 
 /** A record to append. */
-export interface RecordInput {
+export interface RecordInput<Value = unknown> {
   /** Records with the same key go to the same partition, which preserves their order. */
   readonly key?: string | Bytes | null | undefined;
   /**
@@ -167,7 +207,7 @@ export interface RecordInput {
    * from a compacted topic. A value that JSON cannot represent (a Blob, Promise, Map, NaN and so on, at any depth) is
    * rejected with `invalid_record`.
    */
-  readonly value: unknown;
+  readonly value: Value;
   /** An object, or `[name, value]` pairs such as an array, a `Map` or a `Headers` object. */
   readonly headers?:
     | Iterable<readonly [name: string, value: string | Bytes | null]>
@@ -185,7 +225,10 @@ export type Bytes = ArrayBufferLike | ArrayBufferView;
 /** The value of a header that was read: a string if it is valid UTF-8, and otherwise bytes or null. */
 export type HeaderValue = string | Uint8Array | null;
 /** Record headers as ordered `[name, value]` pairs. Names may repeat. */
-export type RecordHeaders = readonly (readonly [name: string, value: HeaderValue])[];
+export interface RecordHeaders extends ReadonlyArray<readonly [name: string, value: HeaderValue]> {
+  /** Returns the value of the last header with this case-sensitive name, or undefined if there is none. */
+  get(name: string): HeaderValue | undefined;
+}
 
 /** The position of a record in its topic. */
 export interface RecordMetadata {
@@ -202,7 +245,7 @@ export interface RecordMetadata {
  * for (const record of records) console.log(record.key, record.json<{ total: number }>().total);
  * ```
  */
-export interface StoredRecord extends RecordMetadata {
+export interface StoredRecord<Value = unknown> extends RecordMetadata {
   /** Unix time in milliseconds. */
   readonly timestamp: number;
   /** A string if the key is valid UTF-8, and otherwise bytes. Null if the record has no key. */
@@ -215,10 +258,13 @@ export interface StoredRecord extends RecordMetadata {
   readonly headers: RecordHeaders;
   /** Decodes the value as UTF-8. Invalid bytes become U+FFFD, and a tombstone becomes the empty string. */
   text(): string;
-  /** Parses the value as JSON, without validating it against `Value`. Throws a SyntaxError if it is not valid JSON. */
-  json<Value = unknown>(): Value;
+  /**
+   * Parses the value as JSON, without validating its type. Returns null for a tombstone. Throws a SyntaxError if it is
+   * not valid JSON, such as a plain string that {@link Client.produce} stored unchanged. Read that with `text`.
+   */
+  json<Parsed = Value>(): Parsed;
   /** Returns the value as bytes, which are empty for a tombstone. */
-  bytes(): Uint8Array;
+  bytes(): Uint8Array<ArrayBuffer>;
 }
 
 /** Options for {@link Client.produce}. */
@@ -255,7 +301,7 @@ export interface ProducerOptions extends CallOptions {
  * A batching producer for one topic. It keeps one request in flight, which preserves record order, and batches the
  * records sent in the meantime. `await using` closes it automatically.
  */
-export interface Producer extends AsyncDisposable {
+export interface Producer<Value = unknown> extends AsyncDisposable {
   /**
    * Resolves when the buffer has capacity. Await it before each `send`. That `send` does not fail with `buffer_full`,
    * so the buffer may exceed `bufferBytes` by one record per concurrent sender.
@@ -272,7 +318,7 @@ export interface Producer extends AsyncDisposable {
    * const { partition, offset } = await producer.send({ key: "u1", value: "/home" });
    * ```
    */
-  send(record: RecordInput): Promise<RecordMetadata>;
+  send(record: RecordInput<Value>): Promise<RecordMetadata>;
   /**
    * Waits until all queued records have been acknowledged or have failed. Rejects with the first failure since the
    * previous `flush`.
@@ -308,7 +354,7 @@ export interface ReadOptions extends CallOptions {
   readonly partition?: number | undefined;
   /** The maximum number of records per page. The default and the maximum are both 1,000. */
   readonly limit?: number | undefined;
-  /** How long to wait if no record is available, in seconds, up to 25. Defaults to 0. */
+  /** How long to wait if no record is available, in seconds. Rounded up, and at most 25. Defaults to 0. */
   readonly waitSeconds?: number | undefined;
 }
 
@@ -415,8 +461,8 @@ export interface Job<Data = unknown> {
 export type JobHandler<Data = unknown> = (job: Job<Data>) => unknown;
 
 /** One page of records. */
-export interface Page {
-  readonly records: readonly StoredRecord[];
+export interface Page<Value = unknown> {
+  readonly records: readonly StoredRecord<Value>[];
   /**
    * The opaque position after these records. It is self-contained, so you can store it anywhere and use it with any
    * node.
@@ -425,7 +471,7 @@ export interface Page {
 }
 
 /** A key-value view of a compacted topic, returned by {@link Client.table}. */
-export interface Table {
+export interface Table<Value = unknown> {
   /**
    * Returns the latest record for `key`, or null if the key does not exist or was deleted. Every call contacts the
    * broker, which resends the record only if it has changed.
@@ -439,7 +485,7 @@ export interface Table {
    * console.log(record?.json());
    * ```
    */
-  get(key: string | Bytes, options?: CallOptions): Promise<StoredRecord | null>;
+  get(key: string | Bytes, options?: CallOptions): Promise<StoredRecord<Value> | null>;
   /**
    * Appends a record for `key` and returns its position. `value` is encoded like {@link RecordInput.value}.
    *
@@ -448,7 +494,7 @@ export interface Table {
    * await client.table("users").set("u1", { name: "Ada" });
    * ```
    */
-  set(key: string | Bytes, value: unknown, options?: CallOptions): Promise<RecordMetadata>;
+  set(key: string | Bytes, value: Value, options?: CallOptions): Promise<RecordMetadata>;
   /**
    * Appends a tombstone for `key` and returns its position.
    *

@@ -9,6 +9,7 @@ import type {
   Client,
   ClientOptions,
   ConsumeOptions,
+  JsonTopic,
   Lease,
   LeaseOptions,
   Page,
@@ -21,6 +22,7 @@ import type {
   StoredRecord,
   Table,
 } from "./client_interface.ts";
+import { JsonTopicView, withJsonValues } from "./json_topic.ts";
 import { KeyTable } from "./key_table.ts";
 import { consumeLeases } from "./lease_consumer.ts";
 import { consumePages, readPage } from "./page_reader.ts";
@@ -31,24 +33,31 @@ import { TopicAdmin } from "./topic_admin.ts";
 export class HttpClient implements Client {
   readonly topics: TopicAdmin;
   readonly #transport: HttpTransport;
+  readonly #createJsonClient: () => Client;
+  /** Serves the views that `topic` returns. */
+  #jsonClient: Client | undefined;
 
   constructor(url: string, options: ClientOptions, codec: RecordCodec, platform: ClientPlatform) {
     this.#transport = new HttpTransport(url, options, codec, platform);
+    this.#createJsonClient = () => new HttpClient(url, options, withJsonValues(codec), platform);
     this.topics = new TopicAdmin(this.#transport);
   }
 
+  produce(topic: string, record: RecordInput, options?: ProduceOptions): Promise<RecordMetadata>;
+  produce(topic: string, records: readonly RecordInput[], options?: ProduceOptions): Promise<RecordMetadata[]>;
   async produce(
     topic: string,
     records: RecordInput | readonly RecordInput[],
     options: ProduceOptions = {},
-  ): Promise<RecordMetadata[]> {
+  ): Promise<RecordMetadata | RecordMetadata[]> {
     const list = Array.isArray(records) ? records as readonly RecordInput[] : [records as RecordInput];
+    if (list.length === 0) return [];
     const encoded = list.map((record) => this.#transport.codec.encodeRecord(record));
-    const outcomes = await appendRecords(this.#transport, topic, encoded, options);
-    return outcomes.map((outcome) => {
+    const stored = (await appendRecords(this.#transport, topic, encoded, options)).map((outcome) => {
       if (outcome instanceof ClientError) throw outcome;
       return outcome;
     });
+    return Array.isArray(records) ? stored : stored[0]!;
   }
 
   producer(topic: string, options: ProducerOptions = {}): Producer {
@@ -82,5 +91,9 @@ export class HttpClient implements Client {
 
   table(topic: string): Table {
     return new KeyTable(this.#transport, topic);
+  }
+
+  topic<Value = unknown>(name: string): JsonTopic<Value> {
+    return new JsonTopicView(this.#jsonClient ??= this.#createJsonClient(), name);
   }
 }

@@ -1,8 +1,9 @@
 /** Encodes records as JSON: strings as strings, and binary data as base64. See docs/http-api.md. */
 import { decodeBase64, encodeBase64 } from "../../bytes/base64.ts";
 import { concatBytes } from "../../bytes/concat.ts";
+import { isBytes } from "../../bytes/is_bytes.ts";
 import type { HeaderValue, RecordInput } from "./client_interface.ts";
-import { ReadRecord, type RecordCodec } from "./record_codec.ts";
+import { ReadRecord, type RecordCodec, type Schedule } from "./record_codec.ts";
 import { normalizeRecord } from "./record_input.ts";
 
 const LINE_FEED = 0x0a;
@@ -28,14 +29,15 @@ export const jsonCodec: RecordCodec = {
   pageType: "application/json",
   streamType: "application/x-ndjson",
 
-  encodeRecord(record: RecordInput): Uint8Array {
+  encodeRecord(record: RecordInput, schedule?: Schedule): Uint8Array {
     const { key, value, headers, timestamp, partition } = normalizeRecord(record);
     const fields = {
-      ...(key instanceof Uint8Array ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
-      ...(value instanceof Uint8Array ? { valueB64: encodeBase64(value) } : { value }),
+      ...(isBytes(key) ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
+      ...(isBytes(value) ? { valueB64: encodeBase64(value) } : { value }),
       headers: headers.map(([name, content]) => [name, headerToJson(content)]),
       timestamp,
       partition,
+      ...schedule,
     };
     return new TextEncoder().encode(JSON.stringify(fields));
   },
@@ -74,5 +76,5 @@ function parse(bytes: Uint8Array): unknown {
 }
 
 function headerToJson(content: HeaderValue): string | null | { readonly b64: string } {
-  return content instanceof Uint8Array ? { b64: encodeBase64(content) } : content;
+  return isBytes(content) ? { b64: encodeBase64(content) } : content;
 }

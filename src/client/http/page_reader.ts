@@ -1,11 +1,22 @@
 /** Reads a topic by cursor: a single page, or successive pages over long polls or a stream. */
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { ConsumeOptions, Page, ReadOptions, StoredRecord } from "./client_interface.ts";
-import { type ChunkReader, decoded, type HttpTransport, pathWith, topicPath, WAIT_SECONDS } from "./transport.ts";
+import {
+  type ChunkReader,
+  decoded,
+  type HttpTransport,
+  pathWith,
+  pause,
+  topicPath,
+  WAIT_SECONDS,
+} from "./transport.ts";
 
 const PAGE_RECORDS = 1_000;
 /** The idle timeout of a stream. The broker sends a ping every 15 seconds. */
 const IDLE_MS_MAX = 40_000;
+/** How often a following reader looks for a topic that does not exist yet. The interval doubles each time. */
+const MISSING_TOPIC_MS_MIN = 50;
+const MISSING_TOPIC_MS_MAX = 1_000;
 
 /** The fields shared by a page and by the cursor items of a stream. */
 interface PageDocument {
@@ -18,7 +29,9 @@ interface PageDocument {
 
 /** Reads one page, without retries. */
 export async function readPage(transport: HttpTransport, topic: string, options: ReadOptions): Promise<Page> {
-  const { waitSeconds = 0, limit = PAGE_RECORDS, signal } = options;
+  const { limit = PAGE_RECORDS, signal } = options;
+  // The broker waits for whole seconds, and callers compute this from deadlines.
+  const waitSeconds = Math.min(Math.max(Math.ceil(options.waitSeconds ?? 0), 0), WAIT_SECONDS);
   const { codec } = transport;
   const { bytes } = await transport.once({
     path: readPath(topic, options, { limit, wait: waitSeconds }),
@@ -38,16 +51,33 @@ export async function* consumePages(
 ): AsyncGenerator<Page, undefined, undefined> {
   const { follow = true, stream = false, signal } = options;
   const pages = new PageStream(transport, topic);
-  let cursor = options.cursor;
+  let { cursor, from } = options;
+  let hasResponded = false;
+  let missingMs = MISSING_TOPIC_MS_MIN;
   try {
-    for (let isFirst = true;; isFirst = false) {
-      const next = cursor === undefined ? options : { ...options, cursor };
+    for (let isFirst = true;;) {
+      const next = { ...options, cursor, from };
       // The first read does not wait. It resolves `latest` to a cursor, after which no record can be missed.
       const read = follow && stream
         ? () => pages.next(next)
         : () => readPage(transport, topic, { ...next, waitSeconds: follow && !isFirst ? WAIT_SECONDS : 0 });
-      // Retry indefinitely only after a first success, which proves that the address is correct.
-      const page = await transport.retry(signal, read, follow && !isFirst ? Infinity : transport.retryForMs);
+      let page: Page;
+      try {
+        // Retry indefinitely only after a first response, which proves that the address is correct.
+        page = await transport.retry(signal, read, follow && hasResponded ? Infinity : transport.retryForMs);
+      } catch (thrown) {
+        // A cursor proves that the topic existed, so it was deleted.
+        const isMissing = thrown instanceof ClientError && thrown.code === "unknown_topic" && cursor === undefined;
+        if (!follow || !isMissing) throw thrown;
+        hasResponded = true;
+        // Every record of a topic that is created later is new.
+        if (from === "latest") from = "earliest";
+        await pause(transport.platform.clock, missingMs, signal);
+        missingMs = Math.min(2 * missingMs, MISSING_TOPIC_MS_MAX);
+        continue;
+      }
+      isFirst = false;
+      hasResponded = true;
       cursor = page.cursor;
       if (page.records.length > 0) yield page;
       else if (!follow) return;

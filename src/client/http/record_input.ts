@@ -3,18 +3,31 @@
  * that cannot be stored faithfully is rejected with `invalid_record` before anything is sent.
  */
 import { ClientError } from "./client_error.ts";
-import type { HeaderValue, RecordHeaders, RecordInput } from "./client_interface.ts";
+import type { HeaderValue, RecordInput } from "./client_interface.ts";
+import type { HeaderPairs } from "./record_codec.ts";
 import { stringifyStrictly, typeTag } from "./strict_json.ts";
 
 export interface NormalizedRecord {
   readonly key: string | Uint8Array | null;
   readonly value: string | Uint8Array | null;
-  readonly headers: RecordHeaders;
+  readonly headers: HeaderPairs;
   readonly timestamp: number | undefined;
   readonly partition: number | undefined;
 }
 
-export function normalizeRecord({ key, value, headers, timestamp, partition }: RecordInput): NormalizedRecord {
+/** `offset` is allowed and ignored, so that a record that was read can be produced again. */
+const FIELDS = ["key", "value", "headers", "timestamp", "partition", "dedupId", "offset"];
+
+export function normalizeRecord(record: RecordInput): NormalizedRecord {
+  if (typeof record !== "object" || record === null) {
+    throw invalid("object", `expected an object such as { value }, got ${typeTag(record)}`);
+  }
+  const unknown = Object.keys(record).find((name) => !FIELDS.includes(name));
+  if (unknown !== undefined) {
+    const remedy = /^(?:delayMs|deliverAt)$/.test(unknown) ? "Pass it to queue(topic).enqueue" : "Put data in `value`";
+    throw invalid(`field "${unknown}"`, `records have no such field. ${remedy}`);
+  }
+  const { key, value, headers, timestamp, partition } = record;
   return {
     key: key === undefined || key === null ? null : normalizeKey(key),
     value: normalizeValue(value),
@@ -32,19 +45,22 @@ function normalizeValue(value: unknown): string | Uint8Array | null {
   if (value === undefined) throw invalid("value", "it is undefined. Pass null to delete the key");
   if (value === null) return null;
   if (typeof value === "string" || isBinary(value)) return stringOrBytes(value, "value");
-  let json: string;
-  try {
-    json = stringifyStrictly(value);
-  } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    throw invalid("value", `${reason}. Await or convert it to a string, bytes or plain JSON data first`, cause);
-  }
+  const json = jsonText(value);
   if (json === "null") throw invalid("value", "its toJSON returned null. Pass null itself to delete the key");
-  // A value that serializes to a string, such as a Date, is stored like that string: without quotes.
-  return json.startsWith('"') ? stringOrBytes(JSON.parse(json), "value") : json;
+  return json;
 }
 
-function normalizeHeaders(headers: unknown): RecordHeaders {
+/** Serializes a record's value as JSON. Throws `invalid_record` if that would lose data. */
+export function jsonText(value: unknown): string {
+  try {
+    return stringifyStrictly(value);
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw invalid("value", `${reason}. Await it, or convert it to plain JSON data first`, cause);
+  }
+}
+
+function normalizeHeaders(headers: unknown): HeaderPairs {
   const isIterable = typeof headers === "object" && headers !== null && Symbol.iterator in headers;
   if (!isIterable && typeTag(headers) !== "Object") {
     throw invalid("headers", `expected an object or [name, value] pairs, got ${typeTag(headers)}`);

@@ -15,6 +15,8 @@ export interface ClientPlatform {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
   readonly clock: Clock;
   readonly random: Random;
+  /** Reports an error of background work that the application has no handler for. */
+  readonly logError: (message: string, error: unknown) => void;
 }
 
 export interface HttpRequest {
@@ -43,6 +45,10 @@ const BACKOFF_MS_MAX = 2_000;
 /** Caps `Retry-After`. A longer value is probably a mistake or not intended for automatic retries. */
 const RETRY_AFTER_MS_MAX = 30_000;
 
+/** Programming errors in V8's and JavaScriptCore's words, and the restrictions of Cloudflare Workers. */
+const LOCAL_ERROR =
+  /illegal invocation|is not (?:a function|an object|implemented)|cannot read propert|too many subrequests|different request|global scope/i;
+
 export class HttpTransport {
   readonly codec: RecordCodec;
   readonly platform: ClientPlatform;
@@ -59,12 +65,18 @@ export class HttpTransport {
   readonly #onRetry: ClientOptions["onRetry"];
 
   /**
-   * Throws a TypeError for an invalid URL or header. Uses no I/O or randomness, because Cloudflare Workers allow
+   * Throws for an invalid URL or header. Uses no I/O or randomness, because Cloudflare Workers allow
    * neither outside a request.
    */
   constructor(url: string, options: ClientOptions, codec: RecordCodec, platform: ClientPlatform) {
     this.#bases = url.split(/,\s*(?=https?:)/).map((each) => {
-      const { href, search, hash } = new URL(each);
+      const { href, search, hash, protocol, username, password } = new URL(each);
+      if (!/^https?:$/.test(protocol) || username + password !== "") {
+        throw new ClientError(
+          "invalid_parameter",
+          "The broker URL must begin with http:// or https:// and have no credentials",
+        );
+      }
       return href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
     });
     const { token, headers, requestTimeoutMs, retryForMs, onRetry } = options;
@@ -172,12 +184,23 @@ export class HttpTransport {
     request.signal?.throwIfAborted();
     watch.restart(this.#timeoutMs + (request.waitMs ?? 0));
     const { method = "GET", path, headers, body } = request;
-    return await this.platform.fetch(this.#bases[this.#baseIndex] + path, {
+    // Browsers and workerd throw "Illegal invocation" if `fetch` is called as a method of another object.
+    const { fetch: send } = this.platform;
+    const init = {
       method,
+      // Next.js 13 and 14 cache every other response, whatever its headers say.
+      cache: "no-store" as const,
       headers: { ...this.#headers, ...headers },
       signal: watch.signal,
       ...(body === undefined ? {} : { body }),
-    });
+    };
+    try {
+      return await send(this.#bases[this.#baseIndex] + path, init);
+    } catch (thrown) {
+      // Throws if a header value is invalid. Checking only after a failure keeps it off the fast path.
+      checkHeaders(init.headers);
+      throw thrown;
+    }
   }
 
   /** Converts an error response. The body may be a gateway's error page instead of a problem document. */
@@ -284,10 +307,26 @@ class AbortWatcher {
   reasonOf(thrown: unknown): unknown {
     if (this.#caller?.aborted === true) return this.#caller.reason;
     if (this.#timeoutError !== null) return this.#timeoutError;
-    if (thrown instanceof ClientError) return thrown;
+    if (thrown instanceof ClientError || isLocalError(thrown)) return thrown;
     const detail = thrown instanceof Error ? thrown.message : String(thrown);
     return new ClientError("unreachable", `Cannot reach the broker: ${detail}`, { cause: thrown });
   }
+}
+
+/**
+ * Whether `fetch` failed for a reason that no retry can fix. Runtimes report network failures as a TypeError or a plain
+ * Error with messages of their own, so anything that is not recognized here counts as a network failure.
+ */
+function isLocalError(thrown: unknown): boolean {
+  const error = Object(thrown);
+  // Next.js throws errors with a `digest` from `fetch` to switch a page to dynamic rendering, and must get them back.
+  return "digest" in error || /^(?:Reference|Syntax|Range)Error$/.test(error.name) || LOCAL_ERROR.test(error.message);
+}
+
+function checkHeaders(headers: Readonly<Record<string, string>>): void {
+  const name = Object.keys(headers).find((each) => /[^\t -~\x80-\xff]/.test(headers[each]!));
+  if (name === undefined) return;
+  throw new ClientError("invalid_parameter", `The ${name} header has a character that HTTP does not allow. Use ASCII`);
 }
 
 /** Waits for `ms`. Rejects with the signal's reason if it aborts first. */

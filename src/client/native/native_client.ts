@@ -3,6 +3,7 @@ import type { z } from "zod";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { isBytes } from "../../bytes/is_bytes.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address, Network } from "../../platform/network.ts";
 import type { ClientTls } from "../../platform/tls.ts";
@@ -330,5 +331,5 @@ function isInteger(value: unknown): value is number {
 }
 
 function isBytesOrNothing(value: unknown): value is Uint8Array | null | undefined {
-  return value === undefined || value === null || value instanceof Uint8Array;
+  return value === undefined || value === null || isBytes(value);
 }

@@ -25,7 +25,7 @@ test("produce stores a record exactly once despite lost requests and responses",
   ];
   for (const [at, fault] of faults.entries()) {
     proxy.faults.push(fault);
-    assert.deepEqual(await log.produce("orders", { value: at }), [{ partition: 0, offset: at }]);
+    assert.deepEqual(await log.produce("orders", { value: at }), { partition: 0, offset: at });
   }
   // Three consecutive faults for a single request.
   proxy.faults.push("response lost", "refused", "response lost");

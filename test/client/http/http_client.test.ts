@@ -39,7 +39,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
     ]]]);
     assert.deepEqual([at(1).key, at(1).bytes(), at(1).headers], [bytes, bytes, [["a", null], ["a", "2"]]]);
     assert.deepEqual([at(2).value, at(2).text(), at(2).bytes().length], [null, "", 0]);
-    assert.deepEqual([at(3).key, at(3).text(), at(4).json(), at(5).text()], [
+    assert.deepEqual([at(3).key, at(3).text(), at(4).json(), at(5).json()], [
       null,
       "Grüße",
       7,

@@ -21,6 +21,7 @@ function scripted(responses: Response[], options: ClientOptions = {}) {
   const client = new HttpClient("http://broker.example", { token, ...options }, jsonCodec, {
     clock,
     random: webPlatform.random,
+    logError: webPlatform.logError,
     fetch: async (url, init) => {
       const headers = new Headers(init.headers);
       sent.push({ url, token: headers.get("authorization")!.split(".")[2]!, key: headers.get("idempotency-key") });

@@ -19,8 +19,8 @@ function scripted(responses: Responder[], options: ClientOptions = {}, nodes = "
     { onRetry: (_error, delayMs) => delays.push(delayMs), ...options },
     jsonCodec,
     {
+      ...webPlatform,
       clock,
-      random: webPlatform.random,
       fetch: (url, init) => {
         urls.push(url);
         return (responses.shift() ?? noResponse)(init);
@@ -58,7 +58,7 @@ test("transport honors Retry-After in seconds and as a date", async () => {
   await settle();
   assert.deepEqual([urls.length, delays], [2, [7_000, 5_000]]);
   clock.advance(5_000);
-  assert.deepEqual(await producing, [{ partition: 0, offset: 7 }]);
+  assert.deepEqual(await producing, { partition: 0, offset: 7 });
   assert.equal(urls[0], "http://broker.example/base/v1/topics/orders/records");
   assert.equal(clock.pending, 0);
 });

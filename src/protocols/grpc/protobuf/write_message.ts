@@ -1,5 +1,6 @@
 import { ByteWriter } from "../../../bytes/byte_writer.ts";
 import { utf8Bytes } from "../../../bytes/utf8.ts";
+import { isBytes } from "../../../bytes/is_bytes.ts";
 import {
   type Field,
   type FieldKind,
@@ -80,6 +81,6 @@ function writeVarint64(writer: ByteWriter, value: bigint): void {
 }
 
 function isDefault(value: unknown): boolean {
-  return value instanceof Uint8Array ? value.length === 0 : value === 0 || value === 0n || value === "" ||
+  return isBytes(value) ? value.length === 0 : value === 0 || value === 0n || value === "" ||
     value === false;
 }

@@ -1,6 +1,7 @@
 /** Field schemas shared by native messages, with their validation messages. */
 import { z } from "zod";
 import type { Offset, TimestampMs } from "../../../base/ids.ts";
+import { isBytes } from "../../../bytes/is_bytes.ts";
 
 /** The part of a zod issue that is used here. */
 interface Issue {
@@ -42,7 +43,7 @@ export const timePoint = z.custom<"earliest" | "latest" | TimestampMs>(
   { error: expected('"earliest", "latest" or milliseconds since 1970') },
 );
 
-export const byteString = z.custom<Uint8Array>((value) => value instanceof Uint8Array, {
+export const byteString = z.custom<Uint8Array>(isBytes, {
   error: expected("a byte string"),
 });
 

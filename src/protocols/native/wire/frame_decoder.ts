@@ -2,6 +2,7 @@ import { assert } from "../../../base/assert.ts";
 import { int32At } from "../../../bytes/big_endian.ts";
 import type { BufferPool } from "../../../bytes/buffer_pool.ts";
 import type { RefCount } from "../../../bytes/ref_count.ts";
+import { isBytes } from "../../../bytes/is_bytes.ts";
 import { BODY_HEADER_BYTES, FRAME_LENGTH_BYTES } from "./frame.ts";
 
 /** A framing error. The next frame boundary is unknown, so the connection must be closed. */
@@ -168,5 +169,5 @@ export class FrameDecoder {
 }
 
 export function isFrameError(result: Uint8Array | FrameError | null): result is FrameError {
-  return result !== null && !(result instanceof Uint8Array);
+  return result !== null && !isBytes(result);
 }

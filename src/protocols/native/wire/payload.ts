@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { type FieldError, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import { isBytes } from "../../../bytes/is_bytes.ts";
 import { decodeCbor, isCborError } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";
 
@@ -25,7 +26,7 @@ export function readPayload<Schema extends z.ZodType>(
     throw new SentinelError("invalid_request", `The payload is not a CBOR map: ${decoded.error}`);
   }
   const value = decoded.value;
-  if (typeof value !== "object" || value === null || Array.isArray(value) || value instanceof Uint8Array) {
+  if (typeof value !== "object" || value === null || Array.isArray(value) || isBytes(value)) {
     throw new SentinelError("invalid_request", "The payload is not a CBOR map");
   }
   const parsed = schema.safeParse(value);
@@ -42,5 +43,5 @@ export function readPayload<Schema extends z.ZodType>(
  * Encodes a payload as CBOR, omitting undefined fields. A `Uint8Array` is returned as is because it is already encoded.
  */
 export function writePayload(value: Payload | Uint8Array): Uint8Array {
-  return value instanceof Uint8Array ? value : encodeCbor(value);
+  return isBytes(value) ? value : encodeCbor(value);
 }

@@ -11,9 +11,13 @@ await startBroker({ partition: 3 });
 
 const log: Client = createClient(broker.http, { token: "t" });
 await createCborClient(broker.http).produce("orders", { value: new Uint8Array() });
+const { offset } = await log.topic<{ total: number }>("orders").produce({ value: { total: 9 } });
+// @ts-expect-error The value has the wrong type.
+await log.topic<{ total: number }>("orders").produce({ value: offset });
 try {
   for await (const record of log.consume("orders")) {
     const typed: StoredRecord = record;
+    new Response(typed.bytes(), { statusText: String(typed.headers.get("status")) });
     typed.json<{ total: number }>().total.toFixed();
   }
   // @ts-expect-error A record requires a value.

@@ -1,0 +1,120 @@
+/** Verifies the HTTP client with what ordinary code passes to it, and in the environments where such code runs. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { runInNewContext } from "node:vm";
+import { isBytes } from "../../../src/bytes/is_bytes.ts";
+import type { RecordInput } from "../../../src/client/http/client_interface.ts";
+import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
+
+const NOWHERE = "http://broker.invalid";
+
+test("produce resolves an empty list without a request, and rejects unknown record fields", async () => {
+  const { log, requests } = testClient(NOWHERE);
+  assert.deepEqual(await log.produce("orders", []), []);
+  for (const record of [{ value: 1, keys: "u1" }, { value: 1, delayMs: 5 }, "text", null]) {
+    await assert.rejects(log.produce("orders", record as RecordInput), { code: "invalid_record" });
+  }
+  assert.deepEqual(requests, []);
+});
+
+test("transport calls fetch without a receiver, and disables caching", async () => {
+  const calls: unknown[] = [];
+  function send(this: unknown, _url: string, init: RequestInit): Promise<Response> {
+    calls.push([this, (init as { cache?: string }).cache]);
+    return Promise.resolve(Response.json({ records: [], cursor: "c" }));
+  }
+  await testClient(NOWHERE, { fetch: send }).log.read("orders");
+  assert.deepEqual(calls, [[undefined, "no-store"]]);
+});
+
+test("transport does not retry local errors, but retries the network errors of every runtime", async () => {
+  const failingWith = (error: Error) => testClient(NOWHERE, { retryForMs: 0, fetch: () => Promise.reject(error) }).log;
+  const local = [
+    new TypeError("Illegal invocation"),
+    new TypeError("env.BROKER.fetch is not a function"),
+    new ReferenceError("agent is not defined"),
+    new Error("Too many subrequests."),
+    Object.assign(new Error("Dynamic server usage"), { digest: "DYNAMIC_SERVER_USAGE" }),
+  ];
+  for (const error of local) await assert.rejects(failingWith(error).read("t"), (thrown) => thrown === error);
+  for (
+    const error of [new TypeError("fetch failed"), new TypeError("Load failed"), new Error("Network connection lost.")]
+  ) {
+    await assert.rejects(failingWith(error).read("t"), { code: "unreachable", retryable: true });
+  }
+});
+
+test("produce does not retry an idempotency key that cannot be sent", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http, { onRetry: () => assert.fail("retried") });
+  for (const idempotencyKey of ["注文-1", "two\nlines"]) {
+    await assert.rejects(log.produce("orders", { value: 1 }, { idempotencyKey }), { code: "invalid_parameter" });
+  }
+});
+
+test("HttpClient constructor rejects a URL that fetch cannot use", () => {
+  for (const url of ["localhost:8080", "http://user:secret@broker"]) {
+    assert.throws(() => testClient(url), { code: "invalid_parameter" });
+  }
+});
+
+test("consume waits for a missing topic and misses none of its records", async () => {
+  await using broker = await startBroker();
+  for (const stream of [false, true]) {
+    const topic = `late-${stream}`;
+    const missed = Promise.withResolvers<void>();
+    const { log, assertNoTimers } = testClient(broker.http, {
+      async fetch(url, init) {
+        const response = await fetch(url, init);
+        if (response.status === 404) missed.resolve();
+        return response;
+      },
+    });
+    const reading = collect(log.consume(topic, { from: "latest", stream }), 1);
+    await missed.promise;
+    await log.produce(topic, { value: "first" });
+    assert.equal((await reading)[0]!.text(), "first");
+    assertNoTimers();
+  }
+});
+
+test("consume fails for a missing topic if it does not follow, or if the topic was deleted", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  await log.produce("orders", { value: 1 });
+  const { cursor } = await log.read("orders", { waitSeconds: 59.5 });
+  await log.topics.delete("orders");
+  await assert.rejects(collect(log.consume("orders", { follow: false })), { code: "unknown_topic" });
+  await assert.rejects(collect(log.consume("orders", { cursor })), { code: "unknown_topic" });
+});
+
+for (const [name, codec] of Object.entries(CODECS)) {
+  test(`${name}: topic round-trips every JSON value, including strings`, async () => {
+    await using broker = await startBroker();
+    const { log } = testClient(broker.http, {}, codec);
+    await log.topics.create("values", { config: { "cleanup.policy": "compact" } });
+    const topic = log.topic("values");
+    const values = ["text", "123", "", 123, false, { a: [1] }, null];
+    await topic.produce(values.map((value, at) => ({ key: `k${at}`, value })));
+    assert.deepEqual((await topic.read()).records.map((record) => record.json()), values);
+    await topic.table().set("k0", "true");
+    assert.equal((await topic.table().get("k0"))?.json(), "true");
+    await assert.rejects(topic.produce({ key: "k", value: new Uint8Array(1) }), { code: "invalid_record" });
+  });
+
+  test(`${name}: a record has headers.get, can be a response body, and can be produced again`, async () => {
+    await using broker = await startBroker();
+    const { log } = testClient(broker.http, {}, codec);
+    await log.produce("orders", [{ value: "a", headers: [["h", "1"], ["h", "2"], ["n", null]] }, { value: "b" }]);
+    const [first, second] = (await log.read("orders")).records;
+    assert.deepEqual(["h", "n", "H"].map((header) => first!.headers.get(header)), ["2", null, undefined]);
+    assert.equal(second!.headers.get("h"), undefined);
+    assert.equal(await new Response(first!.bytes()).text(), "a");
+    assert.deepEqual(await log.produce("copies", first!), { partition: 0, offset: 0 });
+  });
+}
+
+test("isBytes recognizes a Uint8Array of another realm, and no other view", () => {
+  const values = [runInNewContext("new Uint8Array(1)"), new Uint8Array(1), new Int8Array(1), [1], null];
+  assert.deepEqual(values.map(isBytes), [true, true, false, false, false]);
+});
