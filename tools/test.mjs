@@ -122,7 +122,7 @@ const ENGINE_TESTS = [
   "test/partitions/produce/produce_service.test.ts",
   "test/partitions/produce/idempotent_produce.test.ts",
   "test/partitions/fetch",
-  "test/coordinator/idempotency/idempotency_coordinator.test.ts",
+  "test/partitions/dedup/dedup_service.test.ts",
   "test/partitions/topic_registry.test.ts",
   "test/partitions/maintenance/compaction.test.ts",
   "test/coordinator/group",

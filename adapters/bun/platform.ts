@@ -26,6 +26,7 @@ export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,
     random: bunRandom,
+    sha256: (text) => Bun.SHA256.hash(text, "hex"),
     processUsage,
     tls: nodeTls,
     clusterTls,

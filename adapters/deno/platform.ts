@@ -1,5 +1,6 @@
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
+import { nodeSha256 } from "../node/sha256.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
@@ -25,6 +26,7 @@ export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
     network: denoNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,
+    sha256: nodeSha256,
     random: denoRandom,
     processUsage,
     tls: nodeTls,

@@ -1,5 +1,6 @@
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
+import { nodeSha256 } from "./sha256.ts";
 import { nodePbkdf2 } from "./pbkdf2.ts";
 import { systemClock } from "./clock.ts";
 import { nodeCompression } from "./compression.ts";
@@ -25,6 +26,7 @@ export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
     network: nodeNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,
+    sha256: nodeSha256,
     random: systemRandom,
     processUsage,
     tls: nodeTls,

@@ -7,6 +7,7 @@ import { SimulatedClock } from "./clock.ts";
 import { simulatedCompression } from "./compression.ts";
 import { type DiskEffect, SimulatedDisk } from "./disk.ts";
 import type { SimulatedHost, SimulatedNetworks } from "./network.ts";
+import { nodeSha256 } from "../node/sha256.ts";
 import { simulatedPbkdf2 } from "./pbkdf2.ts";
 import { ProcessEventQueue } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
@@ -68,6 +69,7 @@ export function startProcess(parts: ProcessParts): SimulatedProcess {
     httpServer: noHttpServer,
     network: host,
     pbkdf2: simulatedPbkdf2,
+    sha256: nodeSha256,
     random: parts.random,
     tls: noTls,
   };

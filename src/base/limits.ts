@@ -484,16 +484,32 @@ export const LIMITS = {
    */
   httpKeyBytesMax: 4 * KIB,
 
-  /** Length of an idempotency key, which is stored in the idempotency table. The IETF draft's examples are UUIDs. */
+  /** Length of an idempotency key. The IETF draft's examples are UUIDs. */
   idempotencyKeyCharsMax: 255,
-  /** How long the result for an idempotency key is retained, by the broker's clock. Clients do not retry for longer. */
-  idempotencyRetentionMs: 86_400_000,
-  /** Idempotency keys retained across all topics. At the limit, new keys get 429. Keys are never evicted early. */
-  idempotencyKeysMax: 500_000,
-  /** Memory for the idempotency table. A request that spans many partitions has a large result. */
-  idempotencyTableBytesMax: 512 * MIB,
-  /** Pooled producer ids for requests with an idempotency key: as many as there can be requests in flight. */
-  idempotencyProducersMax: 4_096,
+  /** Size of a record's `dedupId` in UTF-8. Only its hash is stored. */
+  dedupIdBytesMax: 1 * KIB,
+  /** Default of `dedup.window.ms`. */
+  dedupWindowMsDefault: 86_400_000,
+  /** Largest `dedup.window.ms`. A lookup probes the index once per day of the window. */
+  dedupWindowMsMax: 7 * 86_400_000,
+  /** The window of an idempotency key that only protects a client's own retries. Clients retry for at most 10 minutes. */
+  dedupRetryWindowMs: 900_000,
+  /** How long after partitions were added a request can still be stored under the previous count, by a resumed attempt. */
+  dedupGrowthSlackMs: 900_000,
+  /** Reserved ids per partition above which requests wait for the deduplication index. Each uses about 150 bytes. */
+  dedupReservationsMax: 20_000,
+  /** How long a request waits for the deduplication index to catch up before it gets 503. Below `forwardTimeoutMs`. */
+  dedupWaitMsMax: 5_000,
+  /** Log bytes per update of a deduplication index: at most 4,300 batches, and a few milliseconds of work. */
+  dedupSliceBytes: 256 * KIB,
+  /** Partitions whose deduplication index reads from disk concurrently. */
+  dedupReadsMax: 4,
+  /** The write buffer that an idle deduplication index keeps. */
+  dedupBufferBytesMax: 8 * KIB,
+  /** Delay before a failed deduplication index is reopened, unless a request needs it. */
+  dedupRetryMs: 5_000,
+  /** How often expired deduplication ids are deleted. */
+  dedupExpiryIntervalMs: 60_000,
 
   /** Key-value stores: key size. Keys are stored in full in index entries and in each table's key range. */
   storeKeyBytesMax: 64 * KIB,

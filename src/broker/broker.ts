@@ -1,17 +1,16 @@
-import type { NodeId, Offset, PartitionId, ProducerId } from "../base/ids.ts";
+import type { Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { DiskMonitor } from "../cluster/disk_monitor.ts";
-import { committedProducer, type PartitionClient } from "../coordinator/runtime/partition_client.ts";
-import { mustGet, type OpenReport, replicaOf } from "../partitions/topic_registry.ts";
+import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
+import type { OpenReport } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { SecurityStore } from "../security/security_store.ts";
 import { openDataDirectory } from "../storage/data_directory.ts";
-import type { ProducerState } from "../storage/producer_states.ts";
 import { BrokerNode } from "./broker_node.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { becomeFirstNode, type OpenStorage, openStorage } from "./open_storage.ts";
@@ -126,19 +125,5 @@ export class Broker extends Dispatcher {
   /** Resolves when this node has applied every metadata record before `offset`. */
   whenMetadata(offset: Offset): Promise<void> {
     return this.#node.metadata.whenApplied(offset);
-  }
-
-  /** Returns the coordinator of an idempotency key, or null if none is known. */
-  coordinatorOfKey(key: string): NodeId | null {
-    return this.#node.idempotency.coordinatorOf(key);
-  }
-
-  /** Like `PartitionClient.committedProducer`, but fails unless this node is the partition's leader. */
-  async committedProducer(
-    topic: string,
-    partition: PartitionId,
-    producerId: ProducerId,
-  ): Promise<ProducerState | null> {
-    return await committedProducer(replicaOf(mustGet(this.#node.topics, topic), partition), producerId);
   }
 }

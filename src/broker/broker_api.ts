@@ -1,5 +1,6 @@
 /** Assembles the operation table from `operations/`, and derives from it the API that protocols call. */
 import { CLUSTER_OPERATIONS, CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
+import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { GROUP_OPERATIONS, GROUP_RPCS, LEASE_OPERATIONS } from "./operations/groups.ts";
 import type { Operation } from "./operations/operation.ts";
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
@@ -20,6 +21,7 @@ export const CLIENT_OPERATIONS = {
 /** The operations that only nodes can call. */
 export const INTERNAL_OPERATIONS = {
   records: RECORD_RPCS,
+  dedup: DEDUP_RPCS,
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
   cluster: CLUSTER_RPCS,

@@ -9,20 +9,15 @@ import { assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { GroupService } from "../coordinator/group/group_service.ts";
-import { IdempotencyCoordinator } from "../coordinator/idempotency/idempotency_coordinator.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
-import {
-  IDEMPOTENCY_TOPIC,
-  IDEMPOTENCY_TOPIC_CONFIG,
-  OFFSETS_TOPIC,
-  OFFSETS_TOPIC_CONFIG,
-} from "../metadata/internal_topics.ts";
+import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
 import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
 import { withGuaranteedMinIsr } from "../metadata/topic_config.ts";
 import { NodeController } from "../partitions/controller/node_controller.ts";
 import { emptyCounters, LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
+import { DedupService } from "../partitions/dedup/dedup_service.ts";
 import { FetchService } from "../partitions/fetch/fetch_service.ts";
 import { KeyIndexes } from "../partitions/key_index/key_indexes.ts";
 import { Maintenance } from "../partitions/maintenance/maintenance.ts";
@@ -47,7 +42,7 @@ import { Forwarder } from "./forwarding/forwarder.ts";
 import { Relay } from "./forwarding/relay.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
-import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
+import { RECORD_OPERATIONS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
 
@@ -74,7 +69,7 @@ export class BrokerNode {
   readonly clusterClock: Clock;
   readonly buffers: BufferPool;
   readonly produceService: ProduceService;
-  readonly idempotency: IdempotencyCoordinator;
+  readonly dedup: DedupService;
   readonly fetchService: FetchService;
   readonly groups: GroupService;
   readonly keyIndexes: KeyIndexes;
@@ -145,7 +140,8 @@ export class BrokerNode {
     const produceService = new ProduceService(produceOptions);
     const coordinators = { ...shared, partitionClient: () => this.partitionClient, onError };
     this.produceService = produceService;
-    this.idempotency = new IdempotencyCoordinator({ ...coordinators, produceService, buffers });
+    const syncMetadata = member && (() => this.controllerClient.sync());
+    this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, quotas: security });
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
@@ -182,8 +178,8 @@ export class BrokerNode {
   /** Joins the cluster, if there is one, and starts the coordinators and the background tasks. */
   async start(): Promise<void> {
     this.topics.onChange.add(() => this.fetchService.onPartitionsAdded());
+    this.dedup.start();
     if (this.member !== null) this.#joinCluster(this.member);
-    await this.idempotency.open();
     await this.keyIndexes.resume();
     this.groups.open();
     this.#phase = "serving";
@@ -335,9 +331,8 @@ export class BrokerNode {
   #createPartitionClient(): PartitionClient {
     const { router } = this;
     const client: PartitionClient = {
-      allocateProducerId: () => router.run(RECORD_OPERATIONS.allocateProducerId, []),
       produceRecords: (...args) => router.run(RECORD_OPERATIONS.produceRecords, args),
-      committedProducer: (...args) => router.run(RECORD_RPCS.committedProducer, args),
+      produceIdempotent: (...args) => router.run(RECORD_OPERATIONS.produceIdempotent, args),
       partitionStates: (...args) => router.run(TOPIC_OPERATIONS.partitionStates, args),
       fetch: (...args) => router.run(RECORD_OPERATIONS.fetch, args),
       deleteRecordsBefore: (...args) => router.run(RECORD_OPERATIONS.deleteRecordsBefore, args),
@@ -346,7 +341,6 @@ export class BrokerNode {
     // A standalone broker calls these services directly, so its coordinators' writes are not counted as requests.
     return {
       ...client,
-      allocateProducerId: () => this.producerIds.next(),
       produceRecords: (...args) => this.produceService.produceRecords(...args),
     };
   }
@@ -381,17 +375,14 @@ export class BrokerNode {
     this.#onControllerChange();
   }
 
-  /** If this node is the controller, updates the voters of the metadata log and creates the internal topics. */
+  /** If this node is the controller, updates the voters of the metadata log and creates the offsets topic. */
   #onControllerChange(): void {
     if (this.metadata.controller !== this.id) return;
     this.nodeController?.resetVoters();
     const { offsetsTopicPartitions: partitions } = this.settings;
-    const created = [
-      this.topics.getOrCreate(OFFSETS_TOPIC, { partitions, config: OFFSETS_TOPIC_CONFIG }),
-      this.topics.getOrCreate(IDEMPOTENCY_TOPIC, { partitions: 1, config: IDEMPOTENCY_TOPIC_CONFIG }),
-    ];
     // If creation fails, the next controller tries again.
-    for (const topic of created) topic.catch((thrown: unknown) => this.#onBackgroundError(asSentinelError(thrown)));
+    this.topics.getOrCreate(OFFSETS_TOPIC, { partitions, config: OFFSETS_TOPIC_CONFIG })
+      .catch((thrown: unknown) => this.#onBackgroundError(asSentinelError(thrown)));
   }
 
   #onBackgroundError(error: SentinelError): void {
@@ -411,6 +402,7 @@ export class BrokerNode {
     } finally {
       await this.#maintenance.ended;
       await this.keyIndexes.ended;
+      await this.dedup.close();
       try {
         await closeSharedStorage(this.#storage);
       } finally {

@@ -1,5 +1,5 @@
 /**
- * Builds the batches of all internal logs: groups, offsets, leases, idempotency keys and the metadata log.
+ * Builds the batches of all internal logs: groups, offsets, leases and the metadata log.
  *
  * The broker replays these logs at every startup and failover, so a committed batch that it cannot read causes a
  * permanent outage. Every batch therefore passes the reader's checks before it is appended.

@@ -13,7 +13,7 @@ import { isCorruption } from "../storage/corruption.ts";
 import type { LogListener } from "../storage/log_listener.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
-import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
+import type { OffsetRange, ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { CommitDeadline } from "./commit_deadline.ts";
@@ -148,6 +148,10 @@ export class LocalReplica implements Replica, LogListener {
     return this.#log.endOffset;
   }
 
+  get dedupRange(): OffsetRange | null {
+    return this.#log.producers.dedupRange;
+  }
+
   get durableOffset(): Offset {
     return this.#log.durableOffset;
   }
@@ -239,6 +243,10 @@ export class LocalReplica implements Replica, LogListener {
     this.#policy.logAdvanced();
     this.#deadline.start();
     return { first, acknowledged };
+  }
+
+  flush(): Promise<void> {
+    return this.#log.flush();
   }
 
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null {

@@ -16,7 +16,7 @@ import type { LogSettings } from "../storage/partition_log.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { RemoteLog } from "./remote_log.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
-import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
+import type { OffsetRange, ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 
 export interface ReplicaSettings {
   readonly durability: Durability;
@@ -67,6 +67,13 @@ export interface Replica {
   readonly highWatermark: Offset;
   readonly startOffset: Offset;
   readonly endOffset: Offset;
+  /** `startOffset` without the records that exist only in tiered storage. Absent if there is no local log. */
+  readonly localStartOffset?: Offset;
+  /**
+   * The part of the local log that may have batches with deduplication ids, including uncommitted ones. Null if it has
+   * never had any, and absent if there is no local log.
+   */
+  readonly dedupRange?: OffsetRange | null;
   /** The local log is synced up to this offset. Absent if there is no local log. */
   readonly durableOffset?: Offset;
   /**
@@ -114,6 +121,8 @@ export interface Replica {
    * limit is reached.
    */
   append(batches: readonly RecordBatch[], options?: AppendOptions): ReplicaAppend;
+  /** Resolves when the local log is synced, whatever the topic's durability. Absent if there is no local log. */
+  flush?(): Promise<void>;
   /**
    * Reads complete committed batches starting at `from`; see `PartitionLog.read`. Reads for clients use `readVisible`.
    */

@@ -39,8 +39,7 @@ export function getLimits(app: HttpAppContext, exchange: Exchange): Response {
     searchBytesMax: limits.httpSearchBytesMax,
     searchesMax: limits.httpSearchesMax,
     idempotencyKeyCharsMax: LIMITS.idempotencyKeyCharsMax,
-    idempotencyKeysMax: LIMITS.idempotencyKeysMax,
-    idempotencyKeepSeconds: LIMITS.idempotencyRetentionMs / 1_000,
+    dedupIdBytesMax: LIMITS.dedupIdBytesMax,
     topicNameCharsMax: LIMITS.topicNameCharsMax,
     topicPartitionsMax: LIMITS.topicPartitionsMax,
   });

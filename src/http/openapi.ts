@@ -94,7 +94,7 @@ function headerParameters(route: Route): Json[] {
     required: false,
     description:
       "1 to 255 visible ASCII characters in double quotes. A retry with the same key appends nothing and returns " +
-      "the original response with Idempotency-Replayed: true",
+      "the original response with Idempotency-Replayed: true. Append ;retry if the key need only last 15 minutes",
     schema: { type: "string" },
   }];
 }

@@ -37,7 +37,7 @@ export async function readBodyRecords(
   }
   const { format, value, bytes } = await readDocument(app, exchange);
   const list = areValues ? valueList(value) : recordList(value);
-  if (format === "cbor") return bodyRecords(list, areValues, recordFromCbor);
+  if (format === "cbor") return bodyRecords(list, areValues, (item, pointer) => recordFromCbor(item, pointer, true));
   const place: ValueLocation = { records: list.place, value: areValues ? "record" : "member" };
   // The raw JSON is only needed for non-string values. Most bodies have none, which saves a second pass.
   let texts: readonly (Uint8Array | null)[] | null = null;
@@ -45,7 +45,7 @@ export async function readBodyRecords(
     recordFromJson(item, pointer, () => {
       texts ??= findRawValues(bytes, place);
       return texts[index] ?? null;
-    }));
+    }, true));
 }
 
 function bodyRecords(
@@ -89,7 +89,7 @@ function parseNdjson(app: HttpAppContext, body: Uint8Array, areValues: boolean):
   return bodyRecords(
     list,
     areValues,
-    (item, pointer, index) => recordFromJson(item, pointer, () => textOf(lines[index]!)),
+    (item, pointer, index) => recordFromJson(item, pointer, () => textOf(lines[index]!), true),
   );
 }
 

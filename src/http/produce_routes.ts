@@ -6,7 +6,7 @@ import type { AckDurability, ProduceOptions, ProduceOutcome, ProducerRecord } fr
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { RecordHeader } from "../records/record.ts";
-import { isFieldError } from "../records/record_encoding.ts";
+import { DEDUP_ID_RULE, isDedupId, isFieldError } from "../records/record_encoding.ts";
 import { type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { problemOf } from "./problem.ts";
@@ -24,7 +24,6 @@ const LOG_HEADER = "log-header-";
 /** A token (RFC 9110 §5.6.2). */
 const HEADER_NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
 const IDEMPOTENCY_KEY = "idempotency-key";
-const IDEMPOTENCY_DONE = "idempotency-done";
 
 export async function produceRecords(
   app: HttpAppContext,
@@ -53,10 +52,16 @@ export async function produceRaw(app: HttpAppContext, exchange: Exchange, path: 
   const query = readRawQuery(exchange.request.url);
   const expectedOffset = expectedOffsetOf(exchange, query.partition);
   const names = headerNames(query.headers);
+  const { partition, dedupId } = query;
+  if (dedupId !== undefined && !isDedupId(dedupId)) throw new SentinelError("invalid_parameter", DEDUP_ID_RULE);
   const value = await readBody(app, exchange, rawBodyLimit(app, topic));
   const key = query.key === undefined ? null : encodeUtf8(query.key);
   const record = { key, value, headers: rawHeaders(exchange.request.headers, names) };
-  const routed: ProducerRecord = query.partition === undefined ? { record } : { record, partition: query.partition };
+  const routed: ProducerRecord = {
+    record,
+    ...(partition !== undefined && { partition }),
+    ...(dedupId !== undefined && { dedupId }),
+  };
   return await produce(app, exchange, topic, [routed], produceOptions(query.acks, expectedOffset));
 }
 
@@ -67,35 +72,40 @@ async function produce(
   records: readonly ProducerRecord[],
   options: ProduceOptions,
 ): Promise<Response> {
-  const key = idempotencyKeyOf(exchange);
-  if (key !== null) {
-    const doneKeys = doneKeysOf(exchange);
-    const { replayed, outcomes } = await app.broker.produceIdempotent(topic, key, records, { ...options, doneKeys });
-    const headers: Record<string, string> = replayed ? { "idempotency-replayed": "true" } : {};
-    return respondWithOutcomes(exchange, outcomes, records.length, options, headers);
+  const header = idempotencyKeyOf(exchange);
+  const hasDedupIds = records.some(({ dedupId }) => dedupId !== undefined);
+  if (header !== null || hasDedupIds) {
+    const keyed = { ...options, isRetryKey: header?.isRetryKey ?? false };
+    const { replayed, outcomes } = await app.broker.produceIdempotent(topic, header?.key ?? null, records, keyed);
+    const headers = replayed ? { "idempotency-replayed": "true" } : undefined;
+    return respondWithOutcomes(exchange, outcomes, records, options, hasDedupIds, headers);
   }
   return respondWithOutcomes(
     exchange,
     await app.broker.produceRecords(topic, records, options),
-    records.length,
+    records,
     options,
+    false,
   );
 }
 
 function respondWithOutcomes(
   exchange: Exchange,
   outcomes: readonly ProduceOutcome[],
-  recordCount: number,
+  records: readonly ProducerRecord[],
   options: ProduceOptions,
+  listsResults: boolean,
   headers?: Readonly<Record<string, string>>,
 ): Response {
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
     if (outcomes.every((outcome) => !outcome.ok)) throw asSentinelError(failed.error);
-    return respond(exchange, 207, { results: partialResults(outcomes, recordCount, exchange.id) });
+    return respond(exchange, 207, { results: resultsOf(outcomes, records, exchange.id) });
   }
   if (options.acks === "none") return respond(exchange, 202, {});
-  return respond(exchange, 200, acknowledgment(outcomes, recordCount), headers);
+  const body = acknowledgment(outcomes, records.length);
+  if (listsResults) body["results"] = resultsOf(outcomes, records, exchange.id);
+  return respond(exchange, 200, body, headers);
 }
 
 function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | undefined): ProduceOptions {
@@ -117,7 +127,7 @@ function decodeRecords(app: HttpAppContext, list: BodyRecords, partition: Partit
     const decoded = list.decode(index);
     if (isFieldError(decoded)) errors.push(decoded);
     else if (decoded.partition !== undefined || partition === undefined) records.push(decoded);
-    else records.push({ record: decoded.record, partition });
+    else records.push({ ...decoded, partition });
   }
   if (errors.length === 0) return records;
   const first = errors[0]!;
@@ -165,32 +175,19 @@ function expectedOffsetOf(exchange: Exchange, partition: PartitionId | undefined
 }
 
 /**
- * Parses `Idempotency-Key: "<key>"`, a structured field string (RFC 8941). The quotes are optional. The broker
- * validates the key itself.
+ * Parses `Idempotency-Key: "<key>"`, a structured field string (RFC 8941) that may be followed by the parameter `;retry`.
+ * Without the parameter, the quotes are optional. The broker validates the key itself.
  */
-function idempotencyKeyOf(exchange: Exchange): string | null {
+function idempotencyKeyOf(exchange: Exchange): { readonly key: string; readonly isRetryKey: boolean } | null {
   const text = exchange.request.headers.get(IDEMPOTENCY_KEY)?.trim();
   if (text === undefined) return null;
-  const key = /^"(.*)"$/.exec(text)?.[1] ?? text;
-  if (!/["\\]/.test(key)) return key;
+  const quoted = /^"(.*)"(; *retry)?$/.exec(text);
+  const key = quoted?.[1] ?? text;
+  if (!/["\\]/.test(key)) return { key, isRetryKey: quoted?.[2] !== undefined };
   throw new SentinelError(
     "invalid_parameter",
-    `Invalid Idempotency-Key ${text}: expected one string, such as "5f0c-1"`,
+    `Invalid Idempotency-Key ${text}: expected one string, such as "5f0c-1" or "5f0c-1";retry`,
   );
-}
-
-/**
- * Parses `Idempotency-Done: "<key>", "<key>"`: idempotency keys of completed requests that the client will not retry.
- */
-function doneKeysOf(exchange: Exchange): readonly string[] {
-  const text = exchange.request.headers.get(IDEMPOTENCY_DONE)?.trim() ?? "";
-  if (!/^(?:"[^"\\]*"(?:\s*,\s*(?=")|$))*$/.test(text)) {
-    throw new SentinelError(
-      "invalid_parameter",
-      `Invalid Idempotency-Done ${text}: expected a list of strings, such as "5f0c-1", "5f0c-2"`,
-    );
-  }
-  return [...text.matchAll(/"([^"]*)"/g)].map((match) => match[1]!);
 }
 
 /** Limits a raw body to the topic's `max.message.bytes`. The broker does the exact check, including batch overhead. */
@@ -237,28 +234,37 @@ function headerBytes(text: string): Uint8Array {
   return bytes;
 }
 
-function acknowledgment(outcomes: readonly ProduceOutcome[], recordCount: number): CborInput {
-  const acks: CborInput[] = [];
+function acknowledgment(outcomes: readonly ProduceOutcome[], recordCount: number): Record<string, CborInput> {
+  const acks: { partition: PartitionId; first: Offset; count: number }[] = [];
   const offsets: CborInput[] = new Array(recordCount);
   let weakest = DURABILITIES.length - 1;
   for (const outcome of outcomes) {
     if (!outcome.ok) continue;
     const { partition, first, count, durability } = outcome.ack;
-    acks.push({ partition, first, count });
+    const last = acks.at(-1);
+    // A resumed request must list the same ranges as its replays, which see all records as duplicates.
+    if (last?.partition === partition && last.first + last.count === first) last.count += count;
+    else acks.push({ partition, first, count });
     weakest = Math.min(weakest, DURABILITIES.indexOf(durability));
     for (let at = 0; at < outcome.indexes.length; at++) offsets[outcome.indexes[at]!] = [partition, first + at];
   }
   return { acks, offsets, durability: DURABILITIES[weakest]! };
 }
 
-/** One result per record, in request order. */
-function partialResults(outcomes: readonly ProduceOutcome[], recordCount: number, requestId: string): CborInput[] {
-  const results: CborInput[] = new Array(recordCount);
+/** One result per record, in request order. Only a record with a `dedupId` is reported as a duplicate. */
+function resultsOf(
+  outcomes: readonly ProduceOutcome[],
+  records: readonly ProducerRecord[],
+  requestId: string,
+): CborInput[] {
+  const results: CborInput[] = new Array(records.length);
   for (const outcome of outcomes) {
     const problem = outcome.ok ? null : problemOf(asSentinelError(outcome.error), requestId);
     for (let at = 0; at < outcome.indexes.length; at++) {
-      results[outcome.indexes[at]!] = outcome.ok
-        ? { partition: outcome.ack.partition, offset: outcome.ack.first + at }
+      const index = outcome.indexes[at]!;
+      const isDuplicate = outcome.ok && outcome.isDuplicate === true && records[index]!.dedupId !== undefined;
+      results[index] = outcome.ok
+        ? { partition: outcome.ack.partition, offset: outcome.ack.first + at, ...(isDuplicate && { duplicate: true }) }
         : { problem };
     }
   }

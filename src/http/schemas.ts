@@ -33,9 +33,11 @@ const headerValue = z.lazy(() => z.union([z.string(), z.null(), z.strictObject({
 
 const jsonValueSchema = z.lazy(() => z.json().meta({ id: "JsonValue" }));
 
+const DEDUP_ID = "Up to 1 KiB. Within the topic's dedup.window.ms, only the first record with this id is stored";
+
 /** A record in a produce request. */
 export const recordSchema = z.lazy(() =>
-  z.object({
+  z.strictObject({
     key: z.string().nullable().optional(),
     keyB64: z.base64().optional(),
     value: jsonValueSchema.optional().describe(
@@ -45,6 +47,9 @@ export const recordSchema = z.lazy(() =>
     headers: z.array(z.tuple([z.string(), headerValue])).optional(),
     timestamp: offset.optional().describe("Unix time in milliseconds"),
     partition: partition.optional(),
+    dedupId: z.string().min(1).optional().describe(DEDUP_ID),
+    offset: offset.optional().describe("No effect. Accepted so that a consumed record can be produced again"),
+    topic: z.string().optional().describe("No effect, like offset"),
   }).meta({ id: "Record" })
 );
 
@@ -75,6 +80,7 @@ export const produceQuerySchema = z.lazy(() =>
 export const rawQuerySchema = z.lazy(() =>
   appendQuerySchema.unwrap().extend({
     key: z.string().optional(),
+    dedupId: z.string().optional().describe(DEDUP_ID),
     headers: z.string().optional().describe(
       "Comma-separated names of request headers to store as record headers",
     ),
@@ -82,12 +88,20 @@ export const rawQuerySchema = z.lazy(() =>
 );
 
 export const durabilitySchema = z.enum(["memory", "os", "interval", "fsync", "quorum-fsync"]);
+const recordResultSchema = z.lazy(() =>
+  z.object({
+    partition,
+    offset,
+    duplicate: z.literal(true).optional().describe("The record with this dedupId was stored earlier, at this offset"),
+  })
+);
 export const produceResponseSchema = z.lazy(() =>
   z.object({
     acks: z.array(z.object({ partition, first: offset, count: z.number().int() })),
     offsets: z.array(z.tuple([partition, offset])).describe(
       "Partition and offset of each record, in request order",
     ),
+    results: z.array(recordResultSchema).optional().describe("One per record. Present if any record has a dedupId"),
     durability: durabilitySchema,
   })
 );
@@ -108,7 +122,7 @@ export const problemSchema = z.lazy(() =>
 
 export const partialResponseSchema = z.lazy(() =>
   z.object({
-    results: z.array(z.union([z.object({ partition, offset }), z.object({ problem: problemSchema })])),
+    results: z.array(z.union([recordResultSchema, z.object({ problem: problemSchema })])),
   })
 );
 

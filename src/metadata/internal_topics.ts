@@ -1,12 +1,11 @@
 /** The broker's internal topics. As in Kafka, clients can read them but cannot write to them or delete them. */
 import { SentinelError } from "../base/errors.ts";
-import { LIMITS } from "../base/limits.ts";
 import type { TopicConfig } from "./topic_config.ts";
 
 /** Stores group metadata and committed offsets. */
 export const OFFSETS_TOPIC = "__consumer_offsets";
 
-/** Idempotency keys; see `idempotency_records.ts`. */
+/** Earlier versions stored idempotency keys here. It is no longer created or read, and empties by retention. */
 export const IDEMPOTENCY_TOPIC = "__idempotency_keys";
 
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC]);
@@ -19,20 +18,6 @@ export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
   "cleanup.policy": "compact",
   "max.message.bytes": "67108864",
   "segment.bytes": "104857600",
-  "storage.engine": "log",
-};
-
-/**
- * Compaction replaces an intent record with its result. Records are valid for one day, so retention can delete a
- * segment that has only older ones. The topic is always fsynced, because losing an intent in a power failure would
- * allow its request to be stored twice.
- */
-export const IDEMPOTENCY_TOPIC_CONFIG: TopicConfig = {
-  "cleanup.policy": "compact,delete",
-  "durability": "fsync",
-  "retention.ms": String(LIMITS.idempotencyRetentionMs + 3_600_000),
-  "segment.bytes": "67108864",
-  "segment.ms": "3600000",
   "storage.engine": "log",
 };
 
@@ -53,27 +38,18 @@ export function assertNotInternal(name: string): void {
  * repaired.
  */
 export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
-  if (!isInternalTopic(topic)) return;
-  const isOffsets = topic === OFFSETS_TOPIC;
-  const builtIn = isOffsets ? OFFSETS_TOPIC_CONFIG : IDEMPOTENCY_TOPIC_CONFIG;
+  if (topic !== OFFSETS_TOPIC) return;
   const check = (name: string, isSafe: (value: string | undefined) => boolean, allowed: string): void => {
     const value = after[name];
     if (value === before[name] || isSafe(value)) return;
     const detail = `Cannot set ${name} of internal topic ${topic} to ${value ?? "its default"}: that could lose ` +
-      `${isOffsets ? "committed offsets" : "idempotency keys"}. Use ${allowed}`;
+      `committed offsets. Use ${allowed}`;
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
   };
-  const policy = builtIn["cleanup.policy"]!;
-  check("cleanup.policy", (value) => value?.split(",").sort().join() === policy, policy);
-  check("durability", (value) => value === "fsync" || value === builtIn["durability"], "fsync");
+  check("cleanup.policy", (value) => value === "compact", "compact");
+  check("durability", (value) => value === "fsync" || value === undefined, "fsync");
   // Retention has no effect on a topic that is only compacted.
   if (after["cleanup.policy"] === "compact") return;
   check("retention.bytes", (value) => value === undefined || value === "-1", "-1");
-  if (isOffsets) return check("retention.ms", (value) => value === "-1", "-1");
-  const msMin = Number(builtIn["retention.ms"]);
-  check(
-    "retention.ms",
-    (value) => value === undefined || value === "-1" || Number(value) >= msMin,
-    `at least ${msMin}`,
-  );
+  check("retention.ms", (value) => value === "-1", "-1");
 }

@@ -266,6 +266,7 @@ export interface TopicSettings {
   readonly timestampType: "CreateTime" | "LogAppendTime";
   readonly timestampAfterMsMax: number;
   readonly timestampBeforeMsMax: number;
+  readonly dedupWindowMs: number;
 }
 
 export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults): TopicSettings {
@@ -285,6 +286,7 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
     timestampType: text("message.timestamp.type") as TopicSettings["timestampType"],
     timestampAfterMsMax: number("message.timestamp.after.max.ms"),
     timestampBeforeMsMax: number("message.timestamp.before.max.ms"),
+    dedupWindowMs: number("dedup.window.ms"),
     replica: {
       durability: text("durability") as Durability,
       ...(isTiered({ config }) ? tieredLogSettings(log, number) : { log }),
@@ -327,6 +329,7 @@ function logSettings(
     dirtyRatioMin: number("min.cleanable.dirty.ratio"),
     lagMsMin: number("min.compaction.lag.ms"),
     lagMsMax,
+    dedupWindowMs: number("dedup.window.ms"),
   };
   return { ...settings, compaction };
 }

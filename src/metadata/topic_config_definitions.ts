@@ -1,5 +1,5 @@
 /**
- * Definitions of every topic config of Kafka 4.3 and two Sentinel-specific ones: the type, the default, the broker
+ * Definitions of every topic config of Kafka 4.3 and three Sentinel-specific ones: the type, the default, the broker
  * config that provides the default, and the documentation. All protocols accept, store and describe exactly these
  * configs.
  *
@@ -90,6 +90,11 @@ export const TOPIC_SETTINGS = {
     default: "3",
     brokerName: "compression.zstd.level",
     documentation: "zstd level for batches that the broker compresses",
+  },
+  "dedup.window.ms": {
+    type: int(1_000, LIMITS.dedupWindowMsMax),
+    default: String(LIMITS.dedupWindowMsDefault),
+    documentation: "How long a dedupId or an Idempotency-Key of the HTTP API suppresses duplicates",
   },
   "delete.retention.ms": {
     type: long(0),

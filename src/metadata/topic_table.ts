@@ -4,7 +4,7 @@
  */
 import type { MetadataRecord } from "./metadata_log.ts";
 import type { StorageEngine } from "../cluster/partition_store.ts";
-import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
+import type { NodeId, Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { REPLICAS_DEFAULT } from "./replication_factor.ts";
@@ -29,6 +29,8 @@ export interface TopicEntry extends StoredSettings {
   readonly growsTo?: number;
   /** For a restored topic, the offset at which each partition's log started in this cluster. */
   readonly firstOffsets?: readonly Offset[];
+  /** Recent partition counts, each with the time at which it ended. Deduplication looks for earlier attempts there. */
+  readonly previousCounts?: readonly (readonly [partitions: number, untilMs: TimestampMs])[];
 }
 
 /** The start or completion of a partition reassignment. */
@@ -40,7 +42,8 @@ export interface PartitionReassignment {
 }
 
 export function topicRecord(entry: TopicEntry): MetadataRecord {
-  const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo, firstOffsets } = entry;
+  const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo, firstOffsets, previousCounts } =
+    entry;
   // The default engine is omitted, as in records written before the engine was configurable.
   const optionalFields = { ...(engine === "log" ? {} : { engine }), ...(assignment === null ? {} : { assignment }) };
   const moved = { ...(moves.size === 0 ? {} : { moves: [...moves] }), ...(growsTo === undefined ? {} : { growsTo }) };
@@ -52,13 +55,15 @@ export function topicRecord(entry: TopicEntry): MetadataRecord {
     ...optionalFields,
     ...moved,
     ...(firstOffsets && { firstOffsets }),
+    ...(previousCounts && { previousCounts }),
     config,
   };
 }
 
 export function changeRecord(entry: TopicEntry): MetadataRecord {
-  const { topicId: id, partitions, config, assignment } = entry;
-  return { type: "change", id, partitions, config, ...(assignment === null ? {} : { assignment }) };
+  const { topicId: id, partitions, config, assignment, previousCounts } = entry;
+  const optionalFields = { ...(assignment && { assignment }), ...(previousCounts && { previousCounts }) };
+  return { type: "change", id, partitions, config, ...optionalFields };
 }
 
 export function assignRecord({ topicId: id }: TopicEntry, moves: readonly PartitionReassignment[]): MetadataRecord {
@@ -164,11 +169,18 @@ export class TopicTable {
           moves: moves(record),
           ...(record["growsTo"] === undefined ? {} : { growsTo: readCount(record, "growsTo") }),
           ...readFirstOffsets(record),
+          ...readPreviousCounts(record),
         });
       case "change": {
         const entry = this.#entryOf(readString(record, "id"));
         const partitions = readCount(record, "partitions");
-        return this.#put({ ...entry, partitions, config: config(record), assignment: assignment(record) });
+        return this.#put({
+          ...entry,
+          partitions,
+          config: config(record),
+          assignment: assignment(record),
+          ...readPreviousCounts(record),
+        });
       }
       case "assign":
         return this.#put(applyAssignRecord(this.#entryOf(readString(record, "id")), record));
@@ -284,6 +296,14 @@ function readFirstOffsets({ type, firstOffsets }: MetadataRecord): Pick<TopicEnt
   const isOffset = (value: number): boolean => Number.isSafeInteger(value) && value >= 0;
   if (Array.isArray(firstOffsets) && firstOffsets.every(isOffset)) return { firstOffsets };
   throw new SentinelError("storage_error", `A ${type} record of the metadata log has no valid firstOffsets`);
+}
+
+function readPreviousCounts({ type, previousCounts }: MetadataRecord): Pick<TopicEntry, "previousCounts"> {
+  if (previousCounts === undefined) return {};
+  const isValid = (each: unknown): boolean =>
+    Array.isArray(each) && each.length === 2 && each.every(Number.isSafeInteger) && each[0] > 0;
+  if (Array.isArray(previousCounts) && previousCounts.every(isValid)) return { previousCounts };
+  throw new SentinelError("storage_error", `A ${type} record of the metadata log has no valid previousCounts`);
 }
 
 function isNodes(value: unknown): value is readonly NodeId[] {

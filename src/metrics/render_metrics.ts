@@ -81,11 +81,10 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
     ]]) +
     httpFamilies(extra) + clusterFamilies(broker.describeCluster()) + clockFamilies(broker) +
     (extra.node === undefined ? "" : nodeFamilies(extra.node, produceStages)) +
-    gauge("sentinel_idempotency_keys", "Idempotency keys currently retained", counters.idempotencyKeys) +
     counter(
-      "sentinel_idempotency_replays_total",
-      "Retried requests that received the response stored for their idempotency key",
-      counters.idempotencyReplays,
+      "sentinel_duplicate_records_total",
+      "Records that were not stored again because of their dedupId or idempotency key",
+      counters.duplicateRecords,
     ) +
     compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
     lsmFamilies(lsm);

@@ -30,8 +30,7 @@ export function emptyCounters(): BrokerCounters {
     keyLookupsFound: 0,
     keyIndexRebuilds: 0,
     keyIndexFailures: 0,
-    idempotencyKeys: 0,
-    idempotencyReplays: 0,
+    duplicateRecords: 0,
   };
 }
 

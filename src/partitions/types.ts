@@ -38,13 +38,19 @@ export interface ProduceOptions {
    * `tail`.
    */
   readonly expectedOffset?: Offset;
-  /**
-   * For `produceIdempotent`: earlier idempotency keys of the topic that the client will not retry, so they can be
-   * evicted.
-   */
-  readonly doneKeys?: readonly string[];
+  /** Waits for an fsync before the acknowledgment, whatever the topic's `durability`. */
+  readonly flushes?: boolean;
+  /** Fails with `not_leader` unless this is the current leader epoch. Not for batches with a producer id. */
+  readonly leaderEpoch?: Epoch;
   /** The idempotent producer of the records. Records that a partition already has are not stored again. */
   readonly producer?: RecordsProducer;
+}
+
+export interface IdempotentOptions extends Pick<ProduceOptions, "acks" | "expectedOffset" | "flushes"> {
+  /** The ids of different owners never match. For a client, the dispatcher sets it to `ownerOf` the principal. */
+  readonly owner?: string;
+  /** The key only protects the client's own retries, so its window is `dedupRetryWindowMs`. */
+  readonly isRetryKey?: boolean;
 }
 
 /** The idempotent producer of records that the broker batches. */
@@ -345,9 +351,8 @@ export interface BrokerCounters {
   /** Key indexes rebuilt because they did not match their log, and failed index updates. */
   keyIndexRebuilds: number;
   keyIndexFailures: number;
-  /** Retained idempotency keys, and requests that received a stored response. */
-  idempotencyKeys: number;
-  idempotencyReplays: number;
+  /** Records that were not stored again, because of their `dedupId` or idempotency key. */
+  duplicateRecords: number;
 }
 
 /** Callbacks for events that belong to no request, and optional components. */
@@ -383,11 +388,19 @@ export type TieredOffsetSpec = "earliest-local" | "latest-uploaded" | "earliest-
 export interface ProducerRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
+  /** For `produceIdempotent`: the first record with this id wins. */
+  readonly dedupId?: string;
 }
 
 /** The outcome for one partition of a multi-partition produce request. */
 export type ProduceOutcome =
-  | { readonly ok: true; readonly ack: ProduceAck; readonly indexes: readonly number[] }
+  | {
+    readonly ok: true;
+    readonly ack: ProduceAck;
+    readonly indexes: readonly number[];
+    /** The records were stored by an earlier request, or earlier in this one, at these offsets. */
+    readonly isDuplicate?: boolean;
+  }
   | {
     readonly ok: false;
     readonly partition: PartitionId;
@@ -395,14 +408,11 @@ export type ProduceOutcome =
     readonly indexes: readonly number[];
   };
 
-/** The result of a request with an idempotency key. */
+/** The result of a request with an idempotency key or `dedupId`s. */
 export interface IdempotentResult {
-  /**
-   * True if nothing was appended because an earlier request with the key stored all records. The outcomes are that
-   * request's.
-   */
+  /** True if nothing was appended because earlier requests stored all records. */
   readonly replayed: boolean;
-  /** One outcome per contiguous offset range. A partition can have several if a crash interrupted the request. */
+  /** One outcome per contiguous offset range. A partition can have several if some of its records are duplicates. */
   readonly outcomes: readonly ProduceOutcome[];
 }
 

@@ -10,6 +10,7 @@ import { crc32c } from "../bytes/crc32c.ts";
 import { putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import { utf8Bytes, writeUtf8 } from "../bytes/utf8.ts";
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from "../bytes/varint.ts";
+import { type DedupHeader, writeDedupHeader } from "./dedup_header.ts";
 import type { RecordInput } from "./record.ts";
 import { BATCH_HEADER_BYTES, BATCH_LENGTH_END, RecordBatch } from "./record_batch.ts";
 
@@ -32,6 +33,8 @@ export interface BuildBatchOptions {
   readonly producerEpoch?: number;
   /** Default −1: none. */
   readonly baseSequence?: number;
+  /** Replaces the producer fields, and makes `nowMs` the base timestamp. */
+  readonly dedup?: DedupHeader;
   readonly isTransactional?: boolean;
   /** A control batch has exactly one record. */
   readonly isControl?: boolean;
@@ -53,7 +56,8 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
     records.length > 0 && records.length <= LIMITS.batchRecordsMax,
     () => `A batch must have 1 to ${LIMITS.batchRecordsMax} records, got ${records.length}`,
   );
-  const baseTimestamp = records[0]!.timestamp ?? options.nowMs;
+  const firstTimestamp = records[0]!.timestamp ?? options.nowMs;
+  const baseTimestamp = options.dedup === undefined ? firstTimestamp : options.nowMs;
   let sizeBytes = BATCH_HEADER_BYTES;
   for (let index = 0; index < records.length; index++) {
     const record = records[index]!;
@@ -62,7 +66,7 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
   const pooled = options.buffers?.take(sizeBytes, sizeBytes);
   const bytes = pooled?.bytes.subarray(0, sizeBytes) ?? new Uint8Array(sizeBytes);
   let at = BATCH_HEADER_BYTES;
-  let maxTimestamp = baseTimestamp;
+  let maxTimestamp = firstTimestamp;
   for (let index = 0; index < records.length; index++) {
     const record = records[index]!;
     const timestamp = record.timestamp ?? options.nowMs;
@@ -83,7 +87,7 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
  */
 export function splitRecords(
   records: readonly RecordInput[],
-  options: { readonly batchBytesMax: number; readonly nowMs: TimestampMs },
+  options: { readonly batchBytesMax: number; readonly nowMs: TimestampMs; readonly hasDedupId?: boolean },
 ): BatchSplit {
   const starts: number[] = [];
   let batchBytes = Infinity;
@@ -98,8 +102,8 @@ export function splitRecords(
       continue;
     }
     start = index;
-    baseTimestamp = timestamp;
-    batchBytes = BATCH_HEADER_BYTES + recordBytes(record, 0, 0);
+    baseTimestamp = options.hasDedupId ? options.nowMs : timestamp;
+    batchBytes = BATCH_HEADER_BYTES + recordBytes(record, 0, timestamp - baseTimestamp);
     if (batchBytes > options.batchBytesMax) return { tooLargeRecordIndex: index, batchBytes };
     starts.push(index);
   }
@@ -181,6 +185,7 @@ function writeHeader(
   putInt32(bytes, 47, producerId === undefined ? -1 : Number(BigInt.asIntN(32, producerId)));
   putInt16(bytes, 51, options.producerEpoch ?? -1);
   putInt32(bytes, 53, options.baseSequence ?? -1);
+  if (options.dedup !== undefined) writeDedupHeader(bytes, options.dedup);
   putInt32(bytes, 57, recordCount);
   putInt32(bytes, 17, crc32c(bytes, CRC_START));
 }

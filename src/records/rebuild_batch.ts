@@ -47,13 +47,16 @@ export function rebuiltBatch(batch: RecordBatch, content: RebuiltContent): Recor
   return new RecordBatch(bytes);
 }
 
-/** Returns a copy of the batch with no records. As in Kafka, the header retains the offsets and producer state. */
-export function emptyBatch(batch: RecordBatch): RecordBatch {
+/**
+ * Returns a copy of the batch with no records. As in Kafka, the header retains the offsets and producer state. A
+ * deduplication id stays valid only with `keepsBaseTimestamp`.
+ */
+export function emptyBatch(batch: RecordBatch, keepsBaseTimestamp = false): RecordBatch {
   const bytes = batch.bytes.slice(0, BATCH_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
   view.setInt32(8, BATCH_HEADER_BYTES - BATCH_LENGTH_END);
   view.setInt16(21, batch.attributes & ~(CODEC_MASK | DELETE_HORIZON_BIT));
-  putInt64(bytes, 27, TIMESTAMP_NONE);
+  if (!keepsBaseTimestamp) putInt64(bytes, 27, TIMESTAMP_NONE);
   view.setInt32(57, 0);
   view.setUint32(17, crc32c(bytes, CRC_START));
   return new RecordBatch(bytes);

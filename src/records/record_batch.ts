@@ -13,7 +13,7 @@
  *  23  lastOffsetDelta i32
  *  27  baseTimestamp i64         ms; −1 none
  *  35  maxTimestamp i64
- *  43  producerId i64            −1 none
+ *  43  producerId i64            −1 none; below −2^62, these three fields hold an id (`dedup_header.ts`)
  *  51  producerEpoch i16         −1 none
  *  53  baseSequence i32          −1 none
  *  57  recordCount i32

@@ -3,7 +3,15 @@ import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import { isBytes } from "../bytes/is_bytes.ts";
 import type { StoredRecord } from "./record.ts";
-import { asObject, assembleRecord, type DecodedRecord, fieldError, isFieldError, textBytes } from "./record_fields.ts";
+import {
+  asObject,
+  assembleRecord,
+  type DecodedRecord,
+  fieldError,
+  isFieldError,
+  RECORD_FIELDS,
+  textBytes,
+} from "./record_fields.ts";
 
 /** A record in a response. Declared as a type alias, because an interface is not assignable to an index signature. */
 export type CborRecord = {
@@ -21,7 +29,7 @@ export type CborRecord = {
  * Converts the decoded CBOR value at `pointer` in the body to a record, or returns the first error. Byte strings are
  * not copied.
  */
-export function recordFromCbor(value: unknown, pointer: string): DecodedRecord | FieldError {
+export function recordFromCbor(value: unknown, pointer: string, isHttp = false): DecodedRecord | FieldError {
   const fields = asObject(value);
   if (fields === null) return fieldError(pointer, "A record must be a map");
   const key = fields["key"] === undefined ? null : bytesFromCbor(fields["key"], `${pointer}/key`);
@@ -29,7 +37,13 @@ export function recordFromCbor(value: unknown, pointer: string): DecodedRecord |
   if (fields["value"] === undefined) return fieldError(pointer, "A record must have a value; use null for a tombstone");
   const valueBytes = bytesFromCbor(fields["value"], `${pointer}/value`);
   if (isFieldError(valueBytes)) return valueBytes;
-  return assembleRecord(fields, pointer, { key, value: valueBytes, headerValue: bytesFromCbor });
+  return assembleRecord(fields, pointer, {
+    key,
+    value: valueBytes,
+    headerValue: bytesFromCbor,
+    names: RECORD_FIELDS,
+    isHttp,
+  });
 }
 
 /** Converts a stored record for a response. Pass `partition` only if the response covers several partitions. */

@@ -4,15 +4,30 @@
 import type { FieldError } from "../base/errors.ts";
 import type { PartitionId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import { encodeUtf8 } from "../bytes/utf8.ts";
 import { isBytes } from "../bytes/is_bytes.ts";
+import { encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
 import type { RecordHeader, RecordInput } from "./record.ts";
 
 /** A record decoded from a request body, with its explicit partition if it has one. */
 export interface DecodedRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
+  readonly dedupId?: string;
 }
+
+/** `offset` and `topic` have no effect. They are accepted so that a consumed record can be produced again unchanged. */
+export const RECORD_FIELDS: ReadonlySet<string> = new Set([
+  "key",
+  "value",
+  "headers",
+  "timestamp",
+  "partition",
+  "offset",
+  "topic",
+]);
+
+/** The fields that only the HTTP API supports. */
+const HTTP_FIELDS: ReadonlySet<string> = new Set(["dedupId"]);
 
 /** Kafka's partition numbers are int32. */
 const PARTITION_MAX = 2_147_483_647;
@@ -47,8 +62,20 @@ export function assembleRecord(
     readonly key: Uint8Array | null;
     readonly value: Uint8Array | null;
     readonly headerValue: (value: unknown, pointer: string) => Uint8Array | null | FieldError;
+    /** The field names of this encoding. */
+    readonly names: ReadonlySet<string>;
+    readonly isHttp: boolean;
   },
 ): DecodedRecord | FieldError {
+  for (const name in fields) {
+    if (parts.names.has(name) || (parts.isHttp && HTTP_FIELDS.has(name))) continue;
+    const known = [...parts.names, ...parts.isHttp ? HTTP_FIELDS : []].join(", ");
+    const shown = name.slice(0, 100).toWellFormed();
+    return fieldError(
+      `${pointer}/${escapePointer(shown)}`,
+      `Unknown field ${JSON.stringify(shown)}. A record can have: ${known}`,
+    );
+  }
   const headers = readHeaders(fields["headers"], `${pointer}/headers`, parts.headerValue);
   if (isFieldError(headers)) return headers;
   const timestamp = fields["timestamp"];
@@ -66,7 +93,22 @@ export function assembleRecord(
   const record: RecordInput = timestamp === undefined
     ? { key, value, headers }
     : { key, value, headers, timestamp: timestamp satisfies TimestampMs };
-  return partition === undefined ? { record } : { record, partition };
+  const decoded = partition === undefined ? { record } : { record, partition };
+  const dedupId = fields["dedupId"];
+  if (dedupId === undefined) return decoded;
+  return isDedupId(dedupId) ? { ...decoded, dedupId } : fieldError(`${pointer}/dedupId`, DEDUP_ID_RULE);
+}
+
+export const DEDUP_ID_RULE = `dedupId must be a string of 1 to ${LIMITS.dedupIdBytesMax} bytes in UTF-8`;
+
+export function isDedupId(value: unknown): value is string {
+  return typeof value === "string" && value !== "" && value.isWellFormed() &&
+    utf8Bytes(value) <= LIMITS.dedupIdBytesMax;
+}
+
+/** Escapes a field name for a JSON pointer (RFC 6901 §3). */
+export function escapePointer(name: string): string {
+  return name.replaceAll("~", "~0").replaceAll("/", "~1");
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];

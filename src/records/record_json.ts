@@ -6,7 +6,18 @@ import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { hasLoneSurrogate } from "./raw_json.ts";
 import type { StoredRecord } from "./record.ts";
-import { asObject, assembleRecord, type DecodedRecord, fieldError, isFieldError, textBytes } from "./record_fields.ts";
+import {
+  asObject,
+  assembleRecord,
+  type DecodedRecord,
+  escapePointer,
+  fieldError,
+  isFieldError,
+  RECORD_FIELDS,
+  textBytes,
+} from "./record_fields.ts";
+
+const JSON_FIELDS: ReadonlySet<string> = new Set([...RECORD_FIELDS, "keyB64", "valueB64"]);
 
 /** A header value in a response. */
 export type JsonHeaderValue = string | null | { readonly b64: string };
@@ -35,6 +46,7 @@ export function recordFromJson(
   value: unknown,
   pointer: string,
   valueText: () => Uint8Array | null,
+  isHttp = false,
 ): DecodedRecord | FieldError {
   const fields = asObject(value);
   if (fields === null) return fieldError(pointer, "A record must be an object");
@@ -42,7 +54,13 @@ export function recordFromJson(
   if (isFieldError(key)) return key;
   const valueBytes = readValue(fields, pointer, valueText);
   if (isFieldError(valueBytes)) return valueBytes;
-  return assembleRecord(fields, pointer, { key, value: valueBytes, headerValue: headerFromJson });
+  return assembleRecord(fields, pointer, {
+    key,
+    value: valueBytes,
+    headerValue: headerFromJson,
+    names: JSON_FIELDS,
+    isHttp,
+  });
 }
 
 /** Converts a stored record for a response. Pass `partition` only if the response covers several partitions. */
@@ -130,9 +148,4 @@ function loneSurrogatePointer(value: unknown): string | null {
     if (pointer !== null) return `/${escapePointer(name)}${pointer}`;
   }
   return null;
-}
-
-/** Escapes a field name for a JSON pointer (RFC 6901 §3). */
-function escapePointer(name: string): string {
-  return name.replaceAll("~", "~0").replaceAll("/", "~1");
 }

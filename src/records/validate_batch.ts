@@ -6,6 +6,7 @@ import type { ErrorCode } from "../base/errors.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
+import { hasDedupId } from "./dedup_header.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "./record_batch.ts";
 import { createRecordPrefix, readRecordPrefix, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
 
@@ -86,6 +87,7 @@ export function validateBatchHeader(batch: RecordBatch, options: ValidateBatchOp
     return invalid(`The record count ${recordCount} does not match the last offset delta ${batch.lastOffsetDelta}`);
   }
   if (batch.isControl) return invalid("Clients are not allowed to write control batches");
+  if (hasDedupId(batch)) return invalid(`Producer id ${batch.producerId} is reserved. Use -1 for no producer`);
   const hasProducer = batch.hasProducerId;
   if (hasProducer && batch.baseSequence < 0) {
     return invalid(`Producer ${batch.producerId} sent an invalid base sequence ${batch.baseSequence}`);

@@ -90,4 +90,6 @@ export interface CompactionSettings {
   readonly lagMsMin: number;
   /** `max.compaction.lag.ms`: an older record makes compaction due regardless of the dirty ratio. */
   readonly lagMsMax: number;
+  /** `dedup.window.ms`: how long the header of a batch with a deduplication id is retained. Default: 0. */
+  readonly dedupWindowMs?: number;
 }

@@ -16,12 +16,16 @@
  *   producer is rejected unless one that has been idle for an hour can be evicted.
  * - Compaction must retain the last batch of each active producer (`lastOffsets`), or a replay without a snapshot would
  *   lose its sequence number. As in Kafka, an empty batch is enough.
+ * - The state also has the range of offsets in which batches have deduplication ids, so that an index of those ids can
+ *   be rebuilt without reading other logs. A snapshot stores it as the two batches of a producer id that is never
+ *   allocated, which leaves the format unchanged.
  * - Transactions are not supported. A transactional batch is rejected with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which
  *   every client treats as fatal.
  */
 import type { ErrorCode } from "../base/errors.ts";
 import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import { hasDedupId } from "../records/dedup_header.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 
 /** Sequence numbers wrap to 0 after this value. */
@@ -73,6 +77,14 @@ interface Undo {
   readonly previous: TrackedProducer | undefined;
 }
 
+/** The offsets in [start, end). */
+export interface OffsetRange {
+  readonly start: Offset;
+  readonly end: Offset;
+}
+
+const DEDUP_RANGE_PRODUCER: ProducerId = 2n ** 63n - 1n;
+
 const APPEND: ProducerVerdict = { kind: "append" };
 
 export class ProducerStates {
@@ -82,6 +94,8 @@ export class ProducerStates {
   readonly #undo: Undo[] = [];
   readonly #budget: ProducerBudget;
   readonly #producersMax: number;
+  /** Covers every batch with a deduplication id, and possibly more. Null if the log has never had one. */
+  dedupRange: OffsetRange | null = null;
 
   constructor(budget: ProducerBudget, producersMax: number = LIMITS.partitionProducersMax) {
     this.#budget = budget;
@@ -95,6 +109,7 @@ export class ProducerStates {
   /** Checks the epoch and sequence of a batch that has a producer id, before it is assigned an offset. */
   check(batch: RecordBatch, nowMs: number): ProducerVerdict {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence } = batch;
+    if (producerId === DEDUP_RANGE_PRODUCER) return rejected("invalid_record", `Producer id ${producerId} is reserved`);
     const known = this.get(producerId, nowMs);
     if (known === null) return this.#hasCapacity(nowMs) ? APPEND : this.#limitReached();
     const producer = `Producer ${producerId} with epoch ${epoch}`;
@@ -123,7 +138,7 @@ export class ProducerStates {
    * Records an appended batch, if it has a sequence number. `rollBackTo` can undo this until `settle` passes the batch.
    */
   append(batch: RecordBatch, nowMs: number): void {
-    if (!isSequenced(batch)) return;
+    if (!isSequenced(batch)) return this.#extendDedupRange(batch);
     const { producerId, baseOffset } = batch;
     this.#undo.push({ baseOffset, producerId, previous: this.#known.get(producerId) });
     this.#record(batch, nowMs);
@@ -138,6 +153,7 @@ export class ProducerStates {
 
   /** Undoes the appends at or above `endOffset`, so that their sequence numbers are accepted again. */
   rollBackTo(endOffset: Offset): void {
+    this.dedupRange = rangeBelow(this.dedupRange, endOffset);
     while (this.#undo.length > 0 && this.#undo.at(-1)!.baseOffset >= endOffset) {
       const { producerId, previous } = this.#undo.pop()!;
       this.#remove(producerId);
@@ -157,6 +173,8 @@ export class ProducerStates {
       undone.delete(producerId);
       if (previous !== undefined) states.push(previous.state);
     }
+    const dedupRange = rangeBelow(this.dedupRange, offset);
+    if (dedupRange !== null) states.push(rangeAsProducer(dedupRange));
     return states;
   }
 
@@ -182,18 +200,23 @@ export class ProducerStates {
   /** Replaces all state with a snapshot's producers and restarts their expiration timers. */
   restore(states: readonly ProducerState[], nowMs: number): void {
     this.clear();
-    for (const state of states) this.#putBounded(state, nowMs);
+    for (const state of states) {
+      if (state.producerId !== DEDUP_RANGE_PRODUCER) this.#putBounded(state, nowMs);
+      else this.dedupRange = { start: state.batches[0]!.baseOffset, end: state.batches.at(-1)!.lastOffset + 1 };
+    }
   }
 
   /** Records a batch above the snapshot during recovery. The batch was checked when it was appended. */
   replay(batch: RecordBatch, nowMs: number): void {
     if (isSequenced(batch)) this.#record(batch, nowMs);
+    else this.#extendDedupRange(batch);
   }
 
   clear(): void {
     this.#budget.producers -= this.#known.size;
     this.#known.clear();
     this.#undo.length = 0;
+    this.dedupRange = null;
   }
 
   // -- Queries ------------------------------------------------------------------------------------------------------
@@ -223,6 +246,12 @@ export class ProducerStates {
   }
 
   // -- Internals ----------------------------------------------------------------------------------------------------
+
+  #extendDedupRange(batch: RecordBatch): void {
+    if (hasDedupId(batch)) {
+      this.dedupRange = { start: this.dedupRange?.start ?? batch.baseOffset, end: batch.endOffset };
+    }
+  }
 
   #record(batch: RecordBatch, nowMs: number): void {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence, baseOffset, lastOffset } = batch;
@@ -281,6 +310,18 @@ export class ProducerStates {
 /** Returns the sequence number `count` records after `sequence`, wrapping to 0 after 2^31 - 1. */
 export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % (SEQUENCE_MAX + 1);
+}
+
+function rangeBelow(range: OffsetRange | null, offset: Offset): OffsetRange | null {
+  if (range === null || range.start >= offset) return null;
+  return range.end <= offset ? range : { start: range.start, end: offset };
+}
+
+function rangeAsProducer({ start, end }: OffsetRange): ProducerState {
+  const batches = [...new Set([start, end - 1])].map((offset) => (
+    { firstSequence: 0, lastSequence: 0, baseOffset: offset, lastOffset: offset, timestamp: -1 }
+  ));
+  return { producerId: DEDUP_RANGE_PRODUCER, epoch: 0, batches };
 }
 
 /** Control batches have a producer id and no sequence. */

@@ -19,8 +19,9 @@ const RPC_NAMES = words(`
   describeQuorum electPreferred fenceNode fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
   listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
+  appendDeduplicated hasDedupIds
   setPasswords takeLeases throttleReassignments waitForLeaders
-`);
+`).sort();
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");
 
 test("rpcMethods serves the RPC names of earlier versions, each from one operation", () => {

@@ -82,11 +82,10 @@ async function sendWithKey(world: OperatorFixture, { broker }: OperatedNode, val
   return outcomes.every((outcome) => outcome.ok);
 }
 
-test("a request with an idempotency key succeeds although its coordinator's replica has failed", async () => {
-  const { world, nodes, all } = await start();
+test("a request with an idempotency key succeeds on a node whose own replica has failed", async () => {
+  const { world, nodes } = await start();
   ok(await sendWithKey(world, nodes[1], "two"));
-  const coordinator = all[nodes[1].broker.describeTopic("__idempotency_keys")!.partitions[0]!.leader! - 1]!;
-  failAll(coordinator, "sync", "io", "/orders-0/");
+  failAll(nodes[1], "sync", "io", "/orders-0/");
   await world.send(nodes[1], "orders", "three").catch(() => {});
   await world.pass(3_000);
   ok(await sendWithKey(world, nodes[1], "four"));

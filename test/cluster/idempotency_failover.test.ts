@@ -2,15 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SentinelError } from "../../src/base/errors.ts";
-import type { Broker } from "../../src/broker/broker.ts";
-import { IDEMPOTENCY_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { IdempotentResult, ProducerRecord } from "../../src/partitions/types.ts";
 import { readRecords } from "../../src/records/read_records.ts";
 import { fetchOne } from "../broker/broker_fixture.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
-import { FlakyPartitionClient } from "./flaky_partition_client.ts";
 
 const TOPIC = "orders";
 const PARTITIONS = 2;
@@ -30,7 +27,7 @@ async function sendUntilStored(
         if (result.outcomes.every(({ ok }) => ok)) return result;
       } catch (thrown) {
         if (!(thrown instanceof SentinelError)) throw thrown;
-        assert.ok(thrown.definition.retryable || thrown.code === "request_in_flight", thrown.message);
+        assert.ok(thrown.definition.retryable, thrown.message);
       }
     }
     await sleep(5);
@@ -56,27 +53,20 @@ async function readAll(cluster: TestCluster, partition: number): Promise<[string
   }
 }
 
-/** Returns a node other than `node` that considers itself the idempotency coordinator, or null. */
-function coordinatorOtherThan(cluster: TestCluster, node: number | null): number | null {
+/** Returns a node other than `node` that considers itself the leader of partition 0, or null. */
+function leaderOtherThan(cluster: TestCluster, node: number | null): number | null {
   for (const [at, broker] of cluster.brokers.entries()) {
-    const coordinator = broker.coordinatorOfKey("key");
-    if (coordinator === at + 1 && coordinator !== node) return coordinator;
+    const leader = broker.describeTopic(TOPIC)?.partitions[0]?.leader;
+    if (leader === at + 1 && leader !== node) return leader;
   }
   return null;
 }
 
-test("idempotency keys: a request is stored once and returns its offsets across coordinator and leader failovers", async () => {
+test("idempotency keys: a request is stored once and returns its offsets across leader failovers", async () => {
   await using cluster = await TestCluster.start();
   const random = new SeededRandom(7);
-  const client = new FlakyPartitionClient(cluster, random);
-  const installClient = (broker: Broker): void => void (broker.partitionClient = client);
-  cluster.brokers.forEach(installClient);
   await cluster.controller.createTopic(TOPIC, { partitions: PARTITIONS, config: { "max.message.bytes": "150" } });
-  await cluster.until(() =>
-    cluster.brokers.every((broker) =>
-      broker.partitionCount(TOPIC) === PARTITIONS && broker.partitionCount(IDEMPOTENCY_TOPIC) === 1
-    )
-  );
+  await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount(TOPIC) === PARTITIONS));
   const ackedOffsets = new Map<string, string>();
   let isOver = false;
   const call = async (name: string): Promise<void> => {
@@ -100,16 +90,16 @@ test("idempotency keys: a request is stored once and returns its offsets across 
   for (let failover = 0; failover < FAILOVERS; failover += 1) {
     const seen = ackedOffsets.size;
     await Promise.race([calls, cluster.until(() => ackedOffsets.size > seen + 40)]);
-    await cluster.until(() => coordinatorOtherThan(cluster, null) !== null);
-    const node = coordinatorOtherThan(cluster, null)!;
+    await cluster.until(() => leaderOtherThan(cluster, null) !== null);
+    const node = leaderOtherThan(cluster, null)!;
     if (random.below(2) === 0) {
-      // The partitioned node keeps acting as the coordinator until it learns of its successor.
+      // The partitioned node keeps acting as the leader until it learns of its successor.
       for (const other of [1, 2, 3]) if (other !== node) cluster.peers.cut(node, other);
-      await cluster.until(() => coordinatorOtherThan(cluster, node) !== null);
+      await cluster.until(() => leaderOtherThan(cluster, node) !== null);
       cluster.peers.heal();
     } else {
       await cluster.crashNode(node, "lost", random);
-      installClient(await cluster.startNode(node));
+      await cluster.startNode(node);
     }
   }
   isOver = true;
@@ -122,5 +112,4 @@ test("idempotency keys: a request is stored once and returns its offsets across 
     }
   }
   assert.deepEqual(new Map([...stored].sort()), new Map([...ackedOffsets].sort()));
-  assert.ok(client.lostResponses > 0);
 });

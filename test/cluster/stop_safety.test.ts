@@ -2,7 +2,7 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { IdempotencyCoordinator } from "../../src/coordinator/idempotency/idempotency_coordinator.ts";
+import { KeyIndexes } from "../../src/partitions/key_index/key_indexes.ts";
 import { assessStopSafety, type LeaderReport, type NodeReport } from "../../src/partitions/stop_safety.ts";
 import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
 
@@ -75,11 +75,11 @@ test("assessStopSafety counts only current voters that have reported, before and
 });
 
 test("a node that already serves its peers during startup does not report that it is shutting down", async (context) => {
-  const { open } = IdempotencyCoordinator.prototype;
+  const { resume } = KeyIndexes.prototype;
   const { world, nodes, status } = await threeNodes();
   const disk = await world.stop(nodes[3]);
-  context.after(() => void (IdempotencyCoordinator.prototype.open = open));
-  IdempotencyCoordinator.prototype.open = () => new Promise(() => {});
+  context.after(() => void (KeyIndexes.prototype.resume = resume));
+  KeyIndexes.prototype.resume = () => new Promise(() => {});
   world.launch("n3", LIST, disk);
   await world.pass(3_000);
   match((await status()).unsafeReasons.join("\n"), /Node 3 is not ready: The broker is starting/);

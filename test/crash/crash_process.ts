@@ -2,6 +2,7 @@
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { type DiskEffect, SimulatedDisk } from "../../adapters/simulation/disk.ts";
+import { nodeSha256 } from "../../adapters/node/sha256.ts";
 import { simulatedPbkdf2 } from "../../adapters/simulation/pbkdf2.ts";
 import type { DiskLatency } from "../../adapters/simulation/disk_latency.ts";
 import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
@@ -52,6 +53,7 @@ export function startCrashProcess(volume: Volume, options: CrashProcessOptions =
     httpServer: noHttpServer,
     network: noNetwork,
     pbkdf2: simulatedPbkdf2,
+    sha256: nodeSha256,
     random: options.random ?? new SimulatedRandom(1),
     tls: noTls,
   };

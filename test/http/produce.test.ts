@@ -187,10 +187,11 @@ test("POST records preserves large numbers and a byte order mark in a string, an
 
 test("__proto__ in a request body causes no prototype pollution", async () => {
   const { post, json, call } = testApp();
-  await post(RECORDS, '[{"value":{"__proto__":{"polluted":1}}},{"value":"a","__proto__":{"key":"no"}}]');
+  await post(RECORDS, '[{"value":{"__proto__":{"polluted":1}}}]');
+  await expectProblem(post(RECORDS, '[{"value":"a","__proto__":{"key":"no"}}]'), 422, "invalid_record");
   const page = await json(FIRST);
   assert.equal(page.records[0].value, '{"__proto__":{"polluted":1}}');
-  assert.equal("key" in page.records[1], false);
+  assert.equal(page.records.length, 1);
   assert.equal(({} as Json).polluted, undefined);
   await expectProblem(post(RECORDS, '{"__proto__":{"value":"a"}}'), 422, "invalid_record");
   await expectProblem(

@@ -44,12 +44,11 @@ test("renderMetrics() renders the basic families with their help texts and numbe
   assert.equal(text.slice(0, expected.join("").length), expected.join(""));
 });
 
-test("renderMetrics() reports idempotency keys and replayed responses", () => {
+test("renderMetrics() reports duplicate records", () => {
   const broker = new FakeBroker();
-  Object.assign(broker.counters, { idempotencyKeys: 7, idempotencyReplays: 3 });
+  Object.assign(broker.counters, { duplicateRecords: 3 });
   const text = renderMetrics(broker, EXTRA);
-  assert.match(text, /^# TYPE sentinel_idempotency_keys gauge\nsentinel_idempotency_keys 7$/m);
-  assert.match(text, /^# TYPE sentinel_idempotency_replays_total counter\nsentinel_idempotency_replays_total 3$/m);
+  assert.match(text, /^# TYPE sentinel_duplicate_records_total counter\nsentinel_duplicate_records_total 3$/m);
 });
 
 test("renderMetrics() reports key lookups and key index lag", () => {

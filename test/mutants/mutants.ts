@@ -22,7 +22,6 @@ const REPLICA_FILES = "src/partitions/replica_files.ts";
 const RECONCILER = "src/partitions/replica_reconciler.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
 const GROUP = "src/coordinator/group/classic_group.ts";
-const IDEMPOTENCY = "src/coordinator/idempotency/idempotency_state_machine.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   mutant("ack before fsync", "produce", [
@@ -247,35 +246,6 @@ export const MUTANTS: readonly Mutant[] = [
     RECOVERY,
     `else if (batch.baseOffset >= from) producers`,
     `else if (batch.baseOffset > from + 1e9) producers`,
-  ]),
-  mutant("records appended before the idempotency key's intent is durable", "idempotency_key", [
-    IDEMPOTENCY,
-    `    await this.#log.append([{ scopedKey, timestamp: nowMs, value: intent }]);
-    return intent;`,
-    `    this.#log.append([{ scopedKey, timestamp: nowMs, value: intent }]).catch(() => {});
-    return intent;`,
-  ]),
-  mutant("interrupted idempotent request restarts instead of resuming", "idempotency_key", [
-    IDEMPOTENCY,
-    `      else this.#table.setStoredRanges(scopedKey, landed);`,
-    `      else this.#table.setStoredRanges(scopedKey, []);`,
-  ], [
-    IDEMPOTENCY,
-    `before?.intent ?? this.#idleProducers.pop()`,
-    `this.#idleProducers.pop()`,
-  ]),
-  mutant("producer id shared by concurrent idempotent requests", "idempotency_key", [
-    IDEMPOTENCY,
-    `      if (!(thrown instanceof SentinelError)) throw thrown;
-      isStored = false;
-    }`,
-    `      if (!(thrown instanceof SentinelError)) throw thrown;
-    }`,
-  ], [
-    IDEMPOTENCY,
-    `    const runs = remaining.map(({ partition, records }): SequenceRange => {`,
-    `    this.#idleProducers.push({ producerId, epoch });
-    const runs = remaining.map(({ partition, records }): SequenceRange => {`,
   ]),
   ...COMPACTION_MUTANTS,
   mutant("committed offset visible before it is durable", "offset_commits", [

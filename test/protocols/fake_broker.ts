@@ -152,7 +152,7 @@ export class FakeBroker implements BrokerApi {
 
   async produceIdempotent(
     topic: string,
-    key: string,
+    key: string | null,
     records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<IdempotentResult> {
@@ -160,7 +160,7 @@ export class FakeBroker implements BrokerApi {
     const kept = this.keyed.get(scoped);
     if (kept !== undefined) return { replayed: true, outcomes: kept };
     const outcomes = await this.produceRecords(topic, records, options);
-    this.keyed.set(scoped, outcomes);
+    if (key !== null) this.keyed.set(scoped, outcomes);
     return { replayed: false, outcomes };
   }
 

@@ -39,10 +39,18 @@ function cborError(value: unknown): string | null {
 
 const valueOf = (json: string) => new TextDecoder().decode(fromJson(json).record.value!);
 
+test("record decoders reject unknown fields, and dedupId outside the HTTP API", () => {
+  assert.equal(jsonError('{"value":"a","dedupID":"x"}'), "/dedupID");
+  assert.equal(jsonError('{"value":"a","a/b":1}'), "/a~1b");
+  assert.equal(jsonError('{"value":"a","dedupId":"x"}'), "/dedupId");
+  assert.equal(cborError({ value: "a", keyB64: "AA" }), "/keyB64");
+  assert.equal(cborError({ value: "a", dedupId: "x" }), "/dedupId");
+});
+
 test("recordFromJson() reads every field", () => {
   assert.deepEqual(
     fromJson(
-      '{"key":"u1","value":"é","headers":[["t","abc"],["t",{"b64":"/w"}],["n",null]],"timestamp":5,"partition":7,"offset":9,"other":[]}',
+      '{"key":"u1","value":"é","headers":[["t","abc"],["t",{"b64":"/w"}],["n",null]],"timestamp":5,"partition":7,"offset":9}',
     ),
     {
       record: {
@@ -221,7 +229,8 @@ test(`record decoders handle ${ROUNDS} mutated bodies without throwing`, () => {
     partition: 1,
   };
   const json = bytesOf(JSON.stringify(fields));
-  const cbor = encodeCbor({ ...fields, value: Uint8Array.of(1, 2) });
+  const { valueB64: _, ...common } = { ...fields, headers: [["a", "b"], ["c", Uint8Array.of(0)]] };
+  const cbor = encodeCbor({ ...common, value: Uint8Array.of(1, 2) });
   let records = 0;
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.mutate(round % 2 === 0 ? json : cbor);

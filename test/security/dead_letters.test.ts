@@ -109,12 +109,9 @@ test("retryDeadLetters cannot write to an internal topic, even with all permissi
   await using opened = await openBroker();
   const { broker } = opened;
   const records = [{ record: { key: Uint8Array.of(1), value: null, headers: [] } }];
-  await broker.produceIdempotent("orders", "key", records, { acks: "all" });
   await broker.groups.prepare("g");
-  for (const internal of ["__consumer_offsets", "__idempotency_keys"]) {
-    await broker.produceRecords(`${internal}.dead.g`, records, { acks: "all" });
-    await rejects(broker.groups.leases.retryDeadLetters("g", internal), { code: "invalid_topic" });
-  }
+  await broker.produceRecords("__consumer_offsets.dead.g", records, { acks: "all" });
+  await rejects(broker.groups.leases.retryDeadLetters("g", "__consumer_offsets"), { code: "invalid_topic" });
 });
 
 test("moving and retrying dead letters count against the caller's produce quota", async () => {

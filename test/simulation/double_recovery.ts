@@ -3,6 +3,7 @@
  * Runs on copies of the volume, outside virtual time, while the simulated broker is down.
  */
 import { SimulatedDisk } from "../../adapters/simulation/disk.ts";
+import { nodeSha256 } from "../../adapters/node/sha256.ts";
 import { simulatedPbkdf2 } from "../../adapters/simulation/pbkdf2.ts";
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
@@ -58,6 +59,7 @@ async function open(world: World, disk: SimulatedDisk): Promise<string> {
     httpServer: noHttpServer,
     network: world.networks.hostOf("broker")!,
     pbkdf2: simulatedPbkdf2,
+    sha256: nodeSha256,
     random: random.stream("recovery"),
     tls: noTls,
   };

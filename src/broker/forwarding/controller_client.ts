@@ -59,6 +59,13 @@ export class ControllerClient {
     return this.#nextRefresh;
   }
 
+  /** Like `refresh`, but fails unless a controller that a quorum has confirmed responds. */
+  async sync(): Promise<void> {
+    const { router, metadata } = this.#options;
+    await router.forward({ name: "The cluster", node: () => metadata.controller }, CLUSTER_RPCS.syncMetadata, [true])
+      .result;
+  }
+
   /** Like `refresh`, but commits a barrier record to guarantee the result, and fails if that is not possible. */
   async passBarrier(): Promise<void> {
     const { router, metadata } = this.#options;

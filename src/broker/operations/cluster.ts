@@ -307,6 +307,7 @@ export const CLUSTER_RPCS = {
     },
     route: "explicit",
     rpcName: "learnMetadata",
+    idempotent: true,
     awaitMetadata: "this_node",
   }),
 

@@ -14,6 +14,7 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
+  IdempotentOptions,
   IdempotentResult,
   OffsetAndTimestamp,
   OffsetSpec,
@@ -27,10 +28,12 @@ import type {
 import { recordBytes } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
+import { ownerOf } from "../../security/authorizer.ts";
 import { sum } from "../../security/quotas.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import type { Caller } from "../caller.ts";
 import { ScatterFetch } from "../forwarding/scatter_fetch.ts";
+import { produceDeduplicated } from "./deduplication.ts";
 import { cancelableOperation, internalOperation, onCluster, onTopic, operation, syncOperation } from "./operation.ts";
 import { TOPIC_OPERATIONS, topicConfigEntries } from "./topics.ts";
 
@@ -56,27 +59,23 @@ export const RECORD_OPERATIONS = {
   }),
 
   /**
-   * Like `produceRecords`, but appends only once for each idempotency key (1 to 255 visible ASCII characters) and topic
-   * id, for `idempotencyRetentionMs`. A retry gets the original result, even after a crash, and appends the records that a
-   * crash or a failed partition prevented from being stored.
+   * Like `produceRecords`, but stores each record at most once per principal, partition and `dedup.window.ms`. A record
+   * with a `dedupId` is dropped if one with that id was stored, whatever its content. `key` (1 to 255 visible ASCII
+   * characters) covers the other records: a retry gets their original offsets, and appends those that a crash or a failed
+   * partition prevented from being stored. A duplicate waits until its original is committed.
    *
-   * Fails with `idempotency_mismatch` if the key belongs to a different request, `request_in_flight` while the first
-   * request is in flight, `overloaded` if there are too many keys, and `invalid_parameter` with acks `none`.
+   * Records without a key or partition are routed by their id. Fails with `idempotency_mismatch` if `key` was used for
+   * different records, with `invalid_parameter` for acks `none`, and with `not_ready` during a rolling upgrade.
    */
   produceIdempotent: operation({
     handle: produceIdempotent,
     acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
-    route: async (node, args) => {
-      const [topic, key] = args;
-      await node.refreshIfUnknown([topic]);
-      const target = {
-        name: "The idempotency key topic",
-        node: () => node.idempotency.coordinatorOf(key, node.leaderOfReplica),
-      };
-      return await node.router.forward(target, RECORD_RPCS.produceIdempotent, args).result;
-    },
+    route: "local",
     quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
-    intercept: (caller, args, next) => caller.pendingRecords.hold(args[2], () => next(args)),
+    intercept: (caller, [topic, key, records, options], next) => {
+      const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
+      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]));
+    },
   }),
 
   /**
@@ -269,13 +268,6 @@ export const RECORD_RPCS = {
     keepsArguments: true,
   }),
 
-  produceIdempotent: internalOperation({
-    handle: produceIdempotent,
-    route: "explicit",
-    rpcName: "produceOnce",
-    idempotent: true,
-  }),
-
   nextProducerId: internalOperation({
     handle: async (node: BrokerNode) => await node.producerIds.next(),
     route: "controller",
@@ -283,7 +275,7 @@ export const RECORD_RPCS = {
     idempotent: true,
   }),
 
-  /** See `PartitionClient.committedProducer`. */
+  /** Only nodes at feature level 0 call this, to resume a request with an idempotency key. */
   committedProducer: internalOperation({
     handle: async (node: BrokerNode, topic: string, partition: PartitionId, producerId: ProducerId) =>
       await committedProducer(replicaOf(mustGet(node.topics, topic), partition), producerId),
@@ -321,11 +313,11 @@ function produceRecords(
 function produceIdempotent(
   node: BrokerNode,
   topic: string,
-  key: string,
+  key: string | null,
   records: readonly ProducerRecord[],
-  options: ProduceOptions,
+  options: IdempotentOptions,
 ): Promise<IdempotentResult> {
-  return measureProduce(node, () => node.idempotency.produce(topic, key, records, options));
+  return measureProduce(node, () => produceDeduplicated(node, topic, key, records, options));
 }
 
 function produceBatch(

@@ -12,6 +12,9 @@ export interface AppendOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The broker remembers a generated key for 15 minutes, so a later retry could store the records again. */
+const RETRY_KEY_MS_MAX = 600_000;
+
 /** The result for one record. */
 export type AppendOutcome = RecordMetadata | ClientError;
 
@@ -27,31 +30,27 @@ export async function appendRecords(
 ): Promise<AppendOutcome[]> {
   const { codec, keys } = transport;
   const key = idempotencyKey ?? (idempotent ? keys.next() : null);
-  const done = key === null ? [] : keys.takeDone(topic);
+  const isRetryKey = key !== null && idempotencyKey === undefined;
   const request = {
     method: "POST",
     path: pathWith(`${topicPath(topic)}/records`, { partition }),
     headers: {
       "content-type": codec.bodyType,
-      ...(key === null ? {} : { "idempotency-key": quoted(key) }),
-      ...(done.length === 0 ? {} : { "idempotency-done": done.map(quoted).join(", ") }),
+      ...(key === null ? {} : { "idempotency-key": quoted(key) + (isRetryKey ? ";retry" : "") }),
     },
     body: codec.joinRecords(encoded),
     signal,
   };
   let partial: AppendOutcome[] | null = null;
   try {
-    return await transport.retry(signal, async (attempt) => {
+    return await transport.retry(signal, async () => {
       const outcomes = outcomesOf(parseJson(await transport.once(request)), encoded.length);
       const failure = outcomes.find((outcome) => outcome instanceof ClientError && outcome.isTransient);
-      if (failure === undefined && key !== null && idempotencyKey === undefined && attempt === 0) {
-        keys.finish(topic, key);
-      }
       if (failure === undefined || key === null) return outcomes;
       // A retry with the same idempotency key appends only the records that are still missing.
       partial = outcomes;
       throw failure;
-    });
+    }, isRetryKey ? Math.min(transport.retryForMs, RETRY_KEY_MS_MAX) : transport.retryForMs);
   } catch (thrown) {
     if (partial !== null && thrown instanceof ClientError) return partial;
     throw thrown;

@@ -386,17 +386,10 @@ export function topicPath(topic: string): string {
 
 /** The number of random bytes in a generated idempotency key. */
 const KEY_BYTES = 16;
-/** The maximum number of keys in one `Idempotency-Done` header. */
-const DONE_KEYS_MAX = 50;
 
-/**
- * Generates idempotency keys and tracks which ones the broker can forget. The broker keeps a limited number of keys,
- * each for a day, so the next request for a topic lists the keys that are no longer needed. A key is released only if
- * its first attempt got a response, because otherwise another attempt may still be in flight.
- */
+/** Generates the idempotency keys that protect the retries of one request. */
 class IdempotencyKeys {
   readonly #random: Random;
-  readonly #done = new Map<string, string[]>();
 
   constructor(random: Random) {
     this.#random = random;
@@ -407,16 +400,5 @@ class IdempotencyKeys {
     const bytes = new Uint8Array(KEY_BYTES);
     this.#random.fill(bytes);
     return encodeBase64Url(bytes);
-  }
-
-  takeDone(topic: string): readonly string[] {
-    const done = this.#done.get(topic) ?? [];
-    this.#done.delete(topic);
-    return done;
-  }
-
-  finish(topic: string, key: string): void {
-    const done = this.#done.get(topic) ?? [];
-    if (done.length < DONE_KEYS_MAX) this.#done.set(topic, [...done, key]);
   }
 }

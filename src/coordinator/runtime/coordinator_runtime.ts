@@ -1,5 +1,5 @@
 /**
- * Manages one shard per partition of an internal topic that stores coordinator state (groups or idempotency keys). The
+ * Manages one shard per partition of an internal topic that stores coordinator state (such as groups). The
  * partition leader is the coordinator, and keys map to partitions by Kafka's hash.
  */
 import type { ErrorCode } from "../../base/errors.ts";

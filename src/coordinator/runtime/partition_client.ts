@@ -6,6 +6,8 @@ import { notLeader, type Replica } from "../../cluster/replica.ts";
 import type {
   FetchPartition,
   FetchRequest,
+  IdempotentOptions,
+  IdempotentResult,
   PartitionState,
   PartitionStateSource,
   PendingFetch,
@@ -17,18 +19,22 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import type { ProducerState } from "../../storage/producer_states.ts";
 
 export interface PartitionClient extends PartitionStateSource {
-  allocateProducerId(): Promise<ProducerId>;
   produceRecords(topic: string, records: readonly ProducerRecord[], options: ProduceOptions): Promise<ProduceOutcome[]>;
+  /** See `BrokerApi.produceIdempotent`. An `owner` that starts with a line feed cannot be a principal's. */
+  produceIdempotent(
+    topic: string,
+    key: string | null,
+    records: readonly ProducerRecord[],
+    options: IdempotentOptions,
+  ): Promise<IdempotentResult>;
   fetch(request: FetchRequest): PendingFetch;
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset>;
-  /**
-   * Returns a producer's state in the partition once all of its batches are committed, or null if it has none. Fails
-   * with `not_leader`, with the error of a failed log, or with `storage_error` if the commit has timed out.
-   */
-  committedProducer(topic: string, partition: PartitionId, producerId: ProducerId): Promise<ProducerState | null>;
 }
 
-/** Implements `PartitionClient.committedProducer` for a partition that this node leads. */
+/**
+ * Returns a producer's state in a partition that this node leads, once all of its batches are committed, or null if it
+ * has none. Fails with `not_leader`, with the error of a failed log, or with `storage_error` if the commit has timed out.
+ */
 export async function committedProducer(replica: Replica, producerId: ProducerId): Promise<ProducerState | null> {
   const { epoch } = replica;
   while (true) {

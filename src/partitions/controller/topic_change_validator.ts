@@ -4,6 +4,7 @@ import { type NodeId, type PartitionId, partitionName, randomUuid } from "../../
 import { LIMITS } from "../../base/limits.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
 import { loadsOf, placeReplicas } from "../../cluster/replica_placement.ts";
+import { type Clock, expiryTimeOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { assertSafeInternalConfig, isInternalTopic } from "../../metadata/internal_topics.ts";
 import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
@@ -30,7 +31,8 @@ import { replicaOf, type Topic } from "../topic_registry.ts";
 export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
   /** Null on a standalone broker. */
-  readonly member: Pick<ClusterMember, "nodes" | "successors" | "view" | "rackOf"> | null;
+  readonly member: Pick<ClusterMember, "nodes" | "successors" | "view" | "rackOf" | "clusterClock"> | null;
+  readonly clock: Clock;
   readonly random: Random;
   readonly configDefaults: TopicConfigDefaults;
   /** The partition count used when a request specifies none. */
@@ -112,7 +114,8 @@ export class TopicChangeValidator {
       withUnchangedEngine(name, entry, after, changes),
       configDefaults,
     );
-    if (entry.assignment === null) return { ...entry, partitions, ...stored };
+    const growth = partitions > entry.partitions ? { previousCounts: this.#previousCountsAfter(entry) } : {};
+    if (entry.assignment === null) return { ...entry, partitions, ...stored, ...growth };
     const replicas = entry.assignment[0]!.length;
     if (replicas > 1) assertReplicable(name, topicSettings(stored.config, configDefaults));
     // The request was validated against the partition count at that time, which a concurrent request may have raised.
@@ -122,7 +125,14 @@ export class TopicChangeValidator {
       throw new SentinelError("invalid_partitions", detail);
     }
     const placed = added ?? this.#place(partitions - entry.partitions, replicas);
-    return { ...entry, partitions, ...stored, assignment: [...entry.assignment, ...placed] };
+    return { ...entry, partitions, ...stored, ...growth, assignment: [...entry.assignment, ...placed] };
+  }
+
+  /** Adds the entry's current count, and drops those that have outlived the longest deduplication window. */
+  #previousCountsAfter({ partitions, previousCounts = [] }: TopicEntry): NonNullable<TopicEntry["previousCounts"]> {
+    const clock = this.#options.member?.clusterClock ?? this.#options.clock;
+    const oldestMs = expiryTimeOf(clock) - LIMITS.dedupWindowMsMax - LIMITS.dedupGrowthSlackMs;
+    return [...previousCounts.filter(([, untilMs]) => untilMs > oldestMs), [partitions, clock.nowMs()]];
   }
 
   /**

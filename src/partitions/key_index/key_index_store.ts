@@ -166,7 +166,7 @@ export interface KeyIndexState {
 }
 
 const VERSION = 1;
-const STATE_BYTES = 21;
+export const KEY_INDEX_STATE_BYTES = 21;
 const NO_BATCH: Offset = -1;
 
 export function appliedBatch({ baseOffset, crc }: RecordBatch): AppliedBatch {
@@ -174,7 +174,7 @@ export function appliedBatch({ baseOffset, crc }: RecordBatch): AppliedBatch {
 }
 
 export function encodeKeyIndexState({ appliedOffset, lastBatch }: KeyIndexState): Uint8Array {
-  const bytes = new Uint8Array(STATE_BYTES);
+  const bytes = new Uint8Array(KEY_INDEX_STATE_BYTES);
   const view = new DataView(bytes.buffer);
   bytes[0] = VERSION;
   putInt64(bytes, 1, appliedOffset);
@@ -185,8 +185,8 @@ export function encodeKeyIndexState({ appliedOffset, lastBatch }: KeyIndexState)
 
 /** Returns null for an invalid state, which causes the index to be rebuilt. */
 export function decodeKeyIndexState(bytes: Uint8Array): KeyIndexState | null {
-  if (bytes.length !== STATE_BYTES || bytes[0] !== VERSION) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, STATE_BYTES);
+  if (bytes.length !== KEY_INDEX_STATE_BYTES || bytes[0] !== VERSION) return null;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, KEY_INDEX_STATE_BYTES);
   const appliedOffset = int64At(bytes, 1);
   const baseOffset = int64At(bytes, 9);
   if (!Number.isSafeInteger(appliedOffset) || appliedOffset < 0) return null;

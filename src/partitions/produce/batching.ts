@@ -46,11 +46,12 @@ export function splitIntoBatches(
   partitionRecords: PartitionRecords,
   settings: TopicSettings,
   nowMs: TimestampMs,
+  hasDedupId = false,
 ): readonly (readonly RecordInput[])[] {
   if (settings.timestampType !== "LogAppendTime") assertTimestamps(partitionRecords, settings, nowMs);
   if (settings.isCompacted) assertKeys(partitionRecords);
   const batchBytesMax = Math.min(settings.batchBytesMax, settings.replica.log.segmentBytes);
-  const split = splitRecords(partitionRecords.records, { batchBytesMax, nowMs });
+  const split = splitRecords(partitionRecords.records, { batchBytesMax, nowMs, hasDedupId });
   if ("tooLargeRecordIndex" in split) {
     const pointer = `/records/${partitionRecords.indexes[split.tooLargeRecordIndex]}`;
     const detail =
@@ -78,11 +79,20 @@ export function buildBatches(
       baseSequence: sequenceAfter(producer.firstSequence, count),
     };
     count += records.length;
-    const batch = buildRecordBatch(records, { nowMs, buffers, ...sequenced });
-    if (settings.timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
-    if (batch.refCount === null && batch.sizeBytes >= REF_COUNTED_BYTES_MIN) freeOnRelease(batch);
-    return batch;
+    return buildBatch(records, settings, { nowMs, buffers, ...sequenced });
   });
+}
+
+/** Builds one batch of the output of `splitIntoBatches`. See `buildBatches`. */
+export function buildBatch(
+  records: readonly RecordInput[],
+  settings: TopicSettings,
+  options: BuildBatchOptions,
+): RecordBatch {
+  const batch = buildRecordBatch(records, options);
+  if (settings.timestampType === "LogAppendTime") batch.stampMaxTimestamp(options.nowMs, true);
+  if (batch.refCount === null && batch.sizeBytes >= REF_COUNTED_BYTES_MIN) freeOnRelease(batch);
+  return batch;
 }
 
 /** Frees the buffer of a large unpooled batch when its last reference is released. The caller owns one reference. */

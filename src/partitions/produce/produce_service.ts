@@ -320,7 +320,7 @@ export class ProduceService {
       stageLatencies.queue.record(appendedMs - queuedMs);
       assertExpectedOffset(replica, options);
       if (options.followsFirst) assertProducerKnown(replica, batches[0]!);
-      const { first, acknowledged, original } = appendBatches(replica, batches);
+      const { first, acknowledged, original } = appendBatches(replica, batches, options);
       // A queued batch uses memory until it is stored, even if no caller waits for it.
       acknowledged.then(() => {
         release();
@@ -332,6 +332,7 @@ export class ProduceService {
       let count = 0;
       for (const batch of batches) count += batch.recordCount;
       if (options.acks !== "none") await acknowledged;
+      if (options.flushes) await replica.flush?.();
       if (original === undefined) {
         this.#options.counters.recordsProduced += count;
         this.#options.counters.bytesProduced += bytes;
@@ -358,7 +359,7 @@ export class ProduceService {
   /** Returns the durability that an acknowledgment guarantees. */
   durabilityOf(topic: Topic, options: ProduceOptions): AckDurability {
     if (this.#options.inMemory || options.acks === "none") return "memory";
-    return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;
+    return isReplicated(topic) ? "quorum-fsync" : options.flushes ? "fsync" : topic.settings.replica.durability;
   }
 }
 
@@ -394,6 +395,14 @@ function assertPartition(name: string, partition: PartitionId, partitionCount: n
   throw new SentinelError("unknown_partition", describeUnknownPartition(name, partition, partitionCount));
 }
 
+/** Throws `unknown_partition` if a record names a partition that the topic does not have. */
+export function assertPartitionsExist(name: string, records: readonly ProducerRecord[], partitionCount: number): void {
+  for (const { partition } of records) {
+    if (partition === undefined || hasPartition(partition, partitionCount)) continue;
+    throw unknownPartitions(name, records, partitionCount);
+  }
+}
+
 /** Points at every record with an unknown partition, so that a client can resend the others in one request. */
 function unknownPartitions(name: string, records: readonly ProducerRecord[], partitionCount: number): SentinelError {
   const errors = records.flatMap(({ partition }, index) =>
@@ -408,7 +417,12 @@ function unknownPartitions(name: string, records: readonly ProducerRecord[], par
  * Appends an idempotent producer's batches one by one in the same tick, so that each sequence number is checked. If one
  * fails, the earlier ones remain stored, which the caller can detect from the producer's state.
  */
-function appendBatches(replica: Replica, batches: readonly RecordBatch[]): ReplicaAppend {
+function appendBatches(
+  replica: Replica,
+  batches: readonly RecordBatch[],
+  { leaderEpoch }: ProduceOptions,
+): ReplicaAppend {
+  if (leaderEpoch !== undefined) return replica.append(batches, { epoch: leaderEpoch });
   if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches);
   const { first, acknowledged } = replica.append([batches[0]!]);
   const all = [acknowledged];

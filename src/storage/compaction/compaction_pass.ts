@@ -94,6 +94,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
       nowMs: bounds.nowMs,
       tombstonesBelow: bounds.tombstonesBelow ?? Infinity,
       deleteHorizonMs: Math.min(DELETE_HORIZON_MS_MAX, (bounds.latestMs ?? bounds.nowMs) + settings.deleteRetentionMs),
+      dedupWindowMs: settings.dedupWindowMs,
       compression: tools.compression,
       throttle,
     };

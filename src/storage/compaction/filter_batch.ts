@@ -4,6 +4,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
+import { hasLiveDedupId } from "../../records/dedup_header.ts";
 import { emptyBatch, rebuiltBatch, RecordCopier } from "../../records/rebuild_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
@@ -19,6 +20,8 @@ export interface BatchFilter {
   readonly tombstonesBelow: Offset;
   /** The delete horizon for batches whose tombstones are compacted for the first time. */
   readonly deleteHorizonMs: TimestampMs;
+  /** `dedup.window.ms`. Default: 0. */
+  readonly dedupWindowMs?: number | undefined;
   readonly compression: Compression;
   readonly throttle: CompactionThrottle;
 }
@@ -55,7 +58,8 @@ export function unreadableBatchError(batch: RecordBatch, detail: string): Sentin
 
 /**
  * Removes the superseded records from a batch. If `retainIfEmpty` is set and no record remains, the header is retained
- * as an empty batch.
+ * as an empty batch. So is a header with an unexpired deduplication id, because indexes are rebuilt from the log. Such a
+ * batch gets no delete horizon yet, which would overwrite the time of its append.
  */
 export async function filterBatch(
   batch: RecordBatch,
@@ -68,8 +72,13 @@ export async function filterBatch(
   if (decompressed === null || kept === null) return { batch, removedRecords: 0 };
   const { plain } = decompressed;
   const removedRecords = batch.recordCount - kept.count;
+  const keepsId = hasLiveDedupId(batch, filter.dedupWindowMs ?? 0, filter.nowMs);
+  if (kept.count === 0 && keepsId) {
+    return { batch: removedRecords === 0 ? batch : emptyBatch(batch, true), removedRecords };
+  }
   if (kept.count === 0) return { batch: retainIfEmpty ? withoutRecords(batch) : null, removedRecords };
-  const setsHorizon = kept.hasTombstone && batch.deleteHorizonMs === null && batch.lastOffset < filter.mapEnd;
+  const setsHorizon = kept.hasTombstone && !keepsId && batch.deleteHorizonMs === null &&
+    batch.lastOffset < filter.mapEnd;
   if (removedRecords === 0 && !setsHorizon) return { batch, removedRecords };
   const rebuilt = await rebuild(batch, plain, kept, setsHorizon, filter);
   if (rebuilt.sizeBytes <= Math.max(LIMITS.batchBytesMax, batch.sizeBytes)) return { batch: rebuilt, removedRecords };

@@ -10,6 +10,7 @@
  *     segment         baseOffset u64
  *     time            the segment's baseOffset u64, timestamp u64
  *     keyIndexEntry   the key index's encoding of the record key
+ *     dedupEntry      see `partitions/dedup/dedup_store.ts`
  *
  * Batches are keyed by last offset, so the batch that contains an offset is the first one at or after that offset.
  */
@@ -18,7 +19,17 @@ import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { KeyRange } from "../key_value_store.ts";
 
 /** These values are part of the on-disk format. */
-const KINDS = { state: 1, producers: 2, batch: 3, segment: 4, time: 5, keyIndexState: 64, keyIndexEntry: 65 } as const;
+const KINDS = {
+  state: 1,
+  producers: 2,
+  batch: 3,
+  segment: 4,
+  time: 5,
+  keyIndexState: 64,
+  keyIndexEntry: 65,
+  dedupState: 66,
+  dedupEntry: 67,
+} as const;
 export const TOPIC_ID_BYTES = 16;
 const KIND_AT = TOPIC_ID_BYTES + 4;
 const PREFIX_BYTES = KIND_AT + 1;
@@ -95,6 +106,27 @@ export class PartitionKeys {
   /** The range of the entire key index: its state and its entries. */
   get keyIndex(): KeyRange {
     return { from: this.#key(KINDS.keyIndexState), to: this.#key(KINDS.keyIndexEntry + 1) };
+  }
+
+  /** The key for the deduplication index's state. Like `keyIndexState`, it sorts before the entries. */
+  get dedupState(): Uint8Array {
+    return this.#key(KINDS.dedupState);
+  }
+
+  /** Returns a key whose last `suffixBytes` the caller fills in, starting with the bucket. */
+  dedupEntry(suffixBytes: number): Uint8Array {
+    const key = new Uint8Array(PREFIX_BYTES + suffixBytes);
+    key.set(this.#key(KINDS.dedupEntry));
+    return key;
+  }
+
+  dedupBucket(bucket: number): KeyRange {
+    return { from: this.#key(KINDS.dedupEntry, bucket), to: this.#key(KINDS.dedupEntry, bucket + 1) };
+  }
+
+  /** The range of the entire deduplication index: its state and its entries. */
+  get dedupIndex(): KeyRange {
+    return { from: this.#key(KINDS.dedupState), to: this.#key(KINDS.dedupEntry + 1) };
   }
 
   /** The range of all keys of the partition. */

@@ -6,7 +6,6 @@ import type { KnownErrorCode } from "../../../src/client/http/client_interface.t
 import { type ErrorCode, ERRORS } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { BATCH_BYTES_MAX, BATCH_RECORDS_MAX } from "../../../src/client/http/batching_producer.ts";
-import { metricOf } from "../../server/any_node.ts";
 import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
 
 const hasCode = (code: string) => (thrown: unknown): boolean => thrown instanceof ClientError && thrown.code === code;
@@ -191,14 +190,6 @@ test("produce with an explicit idempotency key stores its records once", async (
   const first = await log.produce("orders", { value: "paid" }, { idempotencyKey });
   assert.deepEqual(await log.produce("orders", { value: "paid" }, { idempotencyKey }), first);
   await assert.rejects(log.produce("orders", { value: "x" }, { idempotencyKey }), hasCode("idempotency_mismatch"));
-});
-
-test("produce lets the broker discard generated idempotency keys once their requests complete", async () => {
-  await using broker = await startBroker();
-  const { log } = testClient(broker.http);
-  await log.produce("orders", { value: "paid" }, { idempotencyKey: "evt_1" });
-  for (let count = 0; count < 5; count++) await log.produce("orders", { value: count });
-  assert.equal(await metricOf(broker.http, "sentinel_idempotency_keys"), 2);
 });
 
 test("table sets, gets and deletes keys in a compacted topic", async () => {

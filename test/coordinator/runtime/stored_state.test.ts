@@ -256,27 +256,6 @@ test("group coordinator grants no leases to a group with an invalid lease until 
   equal((await third.broker.groups.leases.acquire("g", ACQUIRE).result).length, 1);
 });
 
-test("idempotency coordinator rejects only the keys whose records are invalid, and the broker starts", async () => {
-  await using first = await start();
-  const records = [{ record: { key: null, value: bytesOf("b"), headers: [] } }];
-  await first.broker.produceIdempotent("orders", "valid", records, { acks: "all" });
-  const { topicId } = first.broker.describeTopic("orders")!;
-  const intent = { type: "intent", hash: "h", producerId: "1", route: [[99, 1]], runs: [[99, 0, 1]], landed: [] };
-  await using again = await restart(first, {
-    "__idempotency_keys-0": [
-      { key: bytesOf(`${topicId} undecodable`), value: bytesOf("?") },
-      { key: bytesOf(`${topicId} no-partition`), value: bytesOf(intent) },
-    ],
-  });
-  const send = (key: string) => again.broker.produceIdempotent("orders", key, records, { acks: "all" });
-  equal((await send("valid")).replayed, true);
-  for (const key of ["undecodable", "no-partition"]) {
-    await rejects(send(key), { code: "idempotency_mismatch", message: /is invalid/ });
-    ok(again.errors.some((error) => error.includes(key)), key);
-  }
-  deepEqual(await values(again.broker, "orders"), ["a", "b"]);
-});
-
 test("metadata log skips an invalid topic change, allow ACL or quota, and logs it", async () => {
   await using first = await start();
   const id = first.broker.describeTopic("orders")!.topicId;

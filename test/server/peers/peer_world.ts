@@ -5,6 +5,7 @@ import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulation/network.ts";
 import { noHttpServer, noTls } from "../../../adapters/simulation/platform.ts";
 import { simulatedCompression } from "../../../adapters/simulation/compression.ts";
+import { nodeSha256 } from "../../../adapters/node/sha256.ts";
 import { simulatedPbkdf2 } from "../../../adapters/simulation/pbkdf2.ts";
 import { ProcessEventQueue } from "../../../adapters/simulation/process_events.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
@@ -67,6 +68,7 @@ export class PeerWorld {
       httpServer: noHttpServer,
       network: host,
       pbkdf2: simulatedPbkdf2,
+      sha256: nodeSha256,
       random,
       tls: noTls,
     };

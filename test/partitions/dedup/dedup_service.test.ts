@@ -3,10 +3,10 @@
  */
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { PlatformError } from "../../../src/base/errors.ts";
+import { PlatformError, type SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
-import { IDEMPOTENCY_TOPIC } from "../../../src/metadata/internal_topics.ts";
+import { INTERNAL_TOPICS } from "../../../src/metadata/internal_topics.ts";
 import type { IdempotentResult, ProduceOptions, ProducerRecord } from "../../../src/partitions/types.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { SeededRandom } from "../../seeded_random.ts";
@@ -32,6 +32,20 @@ function rangesOf({ outcomes }: IdempotentResult): string[] {
   );
 }
 
+/** Formats the position of each record as `partition:offset`, followed by `!` for a duplicate if `marks` is set. */
+function offsetsOf({ outcomes }: IdempotentResult, marks = false): string[] {
+  const offsets: string[] = [];
+  for (const outcome of outcomes) {
+    for (const [at, index] of outcome.indexes.entries()) {
+      if (!outcome.ok) offsets[index] = (outcome.error as SentinelError).code;
+      else {offsets[index] = `${outcome.ack.partition}:${outcome.ack.first + at}${
+          marks && outcome.isDuplicate ? "!" : ""
+        }`;}
+    }
+  }
+  return offsets;
+}
+
 async function allValues(broker: Broker, partitions: number): Promise<string[]> {
   const found: string[] = [];
   for (let partition = 0; partition < partitions; partition++) found.push(...await values(broker, "orders", partition));
@@ -55,56 +69,21 @@ test("produceIdempotent rejects a key reused for a different request, and scopes
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
-  for (const other of [recordsOf("b"), recordsOf("a", "a"), recordsOf("0:a"), recordsOf()]) {
+  for (const other of [recordsOf("b"), recordsOf("a", "a")]) {
     await rejects(broker.produceIdempotent("orders", "k1", other, ALL), { code: "idempotency_mismatch" });
   }
-  await rejects(broker.produceIdempotent("orders", "k1", recordsOf("a"), { ...ALL, expectedOffset: 1 }), {
-    code: "idempotency_mismatch",
-  });
   equal((await broker.produceIdempotent("invoices", "k1", recordsOf("b"), ALL)).replayed, false);
   await broker.deleteTopic("orders");
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
 });
 
-test("produceIdempotent counts stored keys and replays, and restores the key count after a restart", async () => {
-  await using opened = await openBroker();
-  const counted = ({ counters }: Broker) => [counters.idempotencyKeys, counters.idempotencyReplays];
-  const { broker } = opened;
-  for (const key of ["k1", "k2", "k1"]) await broker.produceIdempotent("orders", key, recordsOf("a"), ALL);
-  deepEqual(counted(broker), [2, 1]);
-  // A rejected request does not store its key.
-  await rejects(broker.produceIdempotent("orders", "k3", recordsOf("9:a"), ALL));
-  deepEqual(counted(broker), [2, 1]);
-  await broker.close();
-  await using again = await openBroker({}, opened.disk);
-  deepEqual(counted(again.broker), [2, 0]);
-});
-
-test("produceIdempotent durably releases doneKeys, but only those of completed requests", async () => {
+test("produceIdempotent stores concurrent duplicates once, and gives all of them the same offsets", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
-  const second = broker.produceIdempotent("orders", "k2", recordsOf("b"), ALL);
-  await broker.produceIdempotent("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k1", "k2", "unknown"] });
-  await second;
-  equal(broker.counters.idempotencyKeys, 2);
-  equal((await broker.produceIdempotent("orders", "k2", recordsOf("b"), ALL)).replayed, true);
-  equal((await broker.produceIdempotent("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k2"] })).replayed, true);
-  await broker.close();
-  await using again = await openBroker({}, opened.disk);
-  equal(again.broker.counters.idempotencyKeys, 1);
-  equal((await again.broker.produceIdempotent("orders", "k1", recordsOf("new"), ALL)).replayed, false);
-});
-
-test("produceIdempotent rejects concurrent duplicates with request_in_flight", async () => {
-  await using opened = await openBroker();
-  const { broker } = opened;
-  const sent = [1, 2, 3].map(() => broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL));
-  const settled = await Promise.allSettled(sent);
-  const codes = settled.map((each) => each.status === "fulfilled" ? "stored" : each.reason.code).sort();
-  deepEqual(codes, ["request_in_flight", "request_in_flight", "stored"]);
-  equal((await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, true);
-  deepEqual(await values(broker, "orders"), ["a"]);
+  const results = await Promise.all([1, 2, 3].map(() => broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)));
+  deepEqual(results.map(rangesOf), [["0:0+1"], ["0:0+1"], ["0:0+1"]]);
+  deepEqual(results.map(({ replayed }) => replayed).sort(), [false, true, true]);
+  deepEqual([await values(broker, "orders"), broker.counters.duplicateRecords], [["a"], 2]);
 });
 
 test("produceIdempotent replays the original partitioning after partitions are added", async () => {
@@ -115,11 +94,11 @@ test("produceIdempotent replays the original partitioning after partitions are a
   await broker.alterTopic("orders", { partitions: 7 });
   const second = await broker.produceIdempotent("orders", "k1", records, ALL);
   deepEqual(rangesOf(first), ["0:0+1", "1:0+2", "2:0+2"]);
-  deepEqual(second.outcomes, first.outcomes);
+  deepEqual([second.replayed, rangesOf(second)], [true, rangesOf(first)]);
   deepEqual(first.outcomes.map(({ indexes }) => indexes), [[1], [3, 4], [0, 2]]);
 });
 
-test("produceIdempotent creates no key, topic or internal topic for an invalid request", async () => {
+test("produceIdempotent creates no key or topic for an invalid request", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const tooLarge = recordsOf("x".repeat(LIMITS.batchBytesDefaultMax));
@@ -130,7 +109,7 @@ test("produceIdempotent creates no key, topic or internal topic for an invalid r
   await rejects(broker.produceIdempotent("orders", "k1", recordsOf("a"), { acks: "none" }), {
     code: "invalid_parameter",
   });
-  deepEqual([broker.describeTopic("orders"), broker.describeTopic(IDEMPOTENCY_TOPIC)], [null, null]);
+  equal(broker.describeTopic("orders"), null);
   await broker.createTopic("orders");
   await rejects(broker.produceIdempotent("orders", "k1", tooLarge, ALL), { code: "too_large" });
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, false);
@@ -147,20 +126,11 @@ test("produceIdempotent with If-Match replays the first result, and releases the
   deepEqual(await values(broker, "orders"), ["a", "0:b"]);
 });
 
-test("__idempotency_keys cannot be written or modified by clients", async () => {
+test("produceIdempotent rejects internal topics", async () => {
   await using opened = await openBroker();
-  const { broker } = opened;
-  await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
-  const rejections = [
-    broker.produceRecords(IDEMPOTENCY_TOPIC, recordsOf("a"), ALL),
-    broker.produceIdempotent(IDEMPOTENCY_TOPIC, "k", recordsOf("a"), ALL),
-    broker.deleteTopic(IDEMPOTENCY_TOPIC),
-    broker.alterTopic(IDEMPOTENCY_TOPIC, { partitions: 2 }),
-    broker.createTopic(IDEMPOTENCY_TOPIC),
-    broker.deleteRecordsBefore(IDEMPOTENCY_TOPIC, 0, 1),
-  ];
-  for (const rejection of rejections) await rejects(rejection, { code: "invalid_topic" });
-  deepEqual(broker.topicNames(), ["orders"]);
+  for (const topic of INTERNAL_TOPICS) {
+    await rejects(opened.broker.produceIdempotent(topic, "k", recordsOf("a"), ALL), { code: "invalid_topic" });
+  }
 });
 
 test("idempotency keys survive restarts and expire after one day", async () => {
@@ -170,7 +140,7 @@ test("idempotency keys survive restarts and expire after one day", async () => {
     await using opened = await openBroker({}, disk, clock);
     const { replayed } = await opened.broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
     equal(replayed, start > 0);
-    clock.advance(LIMITS.idempotencyRetentionMs / 3);
+    clock.advance(LIMITS.dedupWindowMsDefault / 3);
   }
   await using opened = await openBroker({}, disk, clock);
   equal((await opened.broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, false);
@@ -204,33 +174,16 @@ test("produceIdempotent releases the key of a request that stored nothing", asyn
   const { broker, disk } = opened;
   await broker.createTopic("orders");
   const { before } = disk;
-  for (const part of ["/orders-0/", `/${IDEMPOTENCY_TOPIC}-0/`]) {
-    disk.before = ({ operation, path }) => {
-      if (operation === "write" && path.includes(part) && path.endsWith(".log")) {
-        throw new PlatformError("no_space", operation, path);
-      }
-    };
-    const result = await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL).then(
-      rangesOf,
-      ({ code }) => code,
-    );
-    deepEqual(result, part === "/orders-0/" ? ["0:failed"] : "storage_error");
-    disk.before = before;
-  }
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && isSegmentOf(path)) throw new PlatformError("no_space", operation, path);
+  };
+  deepEqual(rangesOf(await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)), ["0:failed"]);
+  disk.before = before;
   equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
   deepEqual(await values(broker, "orders"), ["b"]);
 });
 
-test("produceIdempotent reuses a producer id for sequential requests", async () => {
-  await using opened = await openBroker();
-  const { broker } = opened;
-  for (let request = 0; request < 10; request++) {
-    await broker.produceIdempotent("orders", `k${request}`, recordsOf(`a${request}`), ALL);
-  }
-  equal((await broker.describeProducers("orders", 0)).length, 1);
-  await Promise.all(["x", "y", "z"].map((key) => broker.produceIdempotent("orders", key, recordsOf(key), ALL)));
-  equal((await broker.describeProducers("orders", 0)).length, 3);
-});
+const isSegmentOf = (path: string): boolean => path.includes("/orders-0/") && path.endsWith(".log");
 
 /** The requests of the crash test, covering multiple records, batches and partitions. */
 const REQUESTS: readonly { readonly key: string; readonly records: ProducerRecord[] }[] = [
@@ -243,7 +196,7 @@ const SENT = REQUESTS.flatMap(({ records }) => records.map(({ record }) => new T
 /** Sends every request and records its result by key. A result must match any earlier one. */
 async function sendAll(broker: Broker, results: Map<string, string[]>): Promise<void> {
   for (const { key, records } of REQUESTS) {
-    const result = rangesOf(await broker.produceIdempotent("orders", key, records, ALL));
+    const result = offsetsOf(await broker.produceIdempotent("orders", key, records, ALL));
     const before = results.get(key);
     if (before !== undefined) deepEqual(result, before, `the result of ${key} changed`);
     results.set(key, result);
