@@ -144,6 +144,11 @@ export declare class RetryAfter extends Error {
 }
 ${docComment("src/client/http/job.ts", "NonRetryable")}
 export declare class NonRetryable extends Error {}
+${docComment("adapters/web/receive.ts", "receive")}
+export declare function receive<Data = unknown, Env = unknown>(
+  handler: (job: Job<Data>, env: Env) => unknown,
+  options: ReceiveOptions<Env>,
+): PushHandler<Env>;
 ${docComment("adapters/web/client.ts", "createClient")}
 export declare function createClient(url: string, options?: ClientOptions): Client;
 `;

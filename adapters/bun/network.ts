@@ -11,6 +11,7 @@ import type { Connection, Listener, Network } from "../../src/platform/network.t
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { coalesceSlices } from "../node/coalesce.ts";
+import { systemResolver } from "../node/resolver.ts";
 import { DEFERRED_BYTES_MAX, endOfTick } from "./end_of_tick.ts";
 
 /** Loaded on demand, because `node:tls` adds significantly to startup time. */
@@ -182,6 +183,8 @@ function handlers(onOpen: (connection: BunConnection) => void): SocketHandler<Co
 }
 
 export const bunNetwork: Network = {
+  ...systemResolver,
+
   async listen(address, onConnection, identity): Promise<Listener> {
     if (identity !== undefined) return await (await encrypted()).listenEncrypted(address, onConnection, identity);
     try {

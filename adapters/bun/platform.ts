@@ -1,5 +1,6 @@
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
+import { aesGcm } from "../node/cipher.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
@@ -17,6 +18,7 @@ export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = bunDisk();
   return {
     runtime: `bun ${Bun.version}`,
+    cipher: aesGcm,
     clock: bunClock,
     compression: bunCompression,
     disk: options.disk ?? files,

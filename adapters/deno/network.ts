@@ -5,6 +5,7 @@ import type { Connection, Listener, Network } from "../../src/platform/network.t
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { coalesceSlices } from "../node/coalesce.ts";
+import { systemResolver } from "../node/resolver.ts";
 import { connectEncrypted, listenEncrypted } from "../node/network.ts";
 
 /** The initial read size, also used after a partial read. This limits the buffer of an idle connection. */
@@ -128,6 +129,8 @@ async function acceptAll(listener: Deno.TcpListener, onConnection: (connection: 
 }
 
 export const denoNetwork: Network = {
+  ...systemResolver,
+
   async listen(address, onConnection, identity): Promise<Listener> {
     if (identity !== undefined) return await listenEncrypted(address, onConnection, identity);
     let listener: Deno.TcpListener;

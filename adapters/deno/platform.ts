@@ -1,6 +1,7 @@
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { nodeSha256 } from "../node/sha256.ts";
+import { aesGcm } from "../node/cipher.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
@@ -18,6 +19,7 @@ export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = denoDisk();
   return {
     runtime: `deno ${Deno.version.deno}`,
+    cipher: aesGcm,
     clock: denoClock,
     compression: denoCompression,
     disk: options.disk ?? files,

@@ -12,6 +12,7 @@ import type { ClientTls, ServerIdentity, TlsPeer } from "../../src/platform/tls.
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "./errors.ts";
 import { coalesceSlices } from "./coalesce.ts";
+import { systemResolver } from "./resolver.ts";
 import { clientContext } from "./tls.ts";
 import { enableTlsBackpressure } from "./tls_back_pressure.ts";
 import { listenTls } from "./tls_listener.ts";
@@ -184,6 +185,8 @@ function connectError(thrown: unknown, address: Address): PlatformError {
 }
 
 export const nodeNetwork: Network = {
+  ...systemResolver,
+
   async listen(address, onConnection, identity): Promise<Listener> {
     if (identity !== undefined) return await listenEncrypted(address, onConnection, identity);
     const server = net.createServer(SOCKET_OPTIONS, (socket) => onConnection(new NodeConnection(socket)));

@@ -1,6 +1,7 @@
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { nodeSha256 } from "./sha256.ts";
+import { aesGcm } from "./cipher.ts";
 import { nodePbkdf2 } from "./pbkdf2.ts";
 import { systemClock } from "./clock.ts";
 import { nodeCompression } from "./compression.ts";
@@ -18,6 +19,7 @@ export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = nodeDisk();
   return {
     runtime: `node ${process.versions.node}`,
+    cipher: aesGcm,
     clock: systemClock,
     compression: nodeCompression,
     disk: options.disk ?? files,

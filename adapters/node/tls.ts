@@ -93,8 +93,15 @@ function knownAuthorities(): string[] {
   return known === undefined ? [...tls.rootCertificates] : [...known("default"), ...known("system")];
 }
 
+/** Parsing the known CAs takes up to 100 ms, which is too long to repeat for every connection to a push endpoint. */
+let defaultContext: tls.SecureContext | undefined;
+
 /** For `tls.connect`. */
-export function clientContext({ authorities, identity }: ClientTls): tls.SecureContextOptions {
+export function clientContext({ authorities, identity }: ClientTls): tls.ConnectionOptions {
+  if (authorities === null && identity === null) {
+    defaultContext ??= nodeTlsModule().createSecureContext({ ca: knownAuthorities(), minVersion: "TLSv1.2" });
+    return { secureContext: defaultContext };
+  }
   const own = identity === null ? null : readPair(identity.certificate, identity.key);
   return {
     ca: authorities === null ? knownAuthorities() : readCertificates(AUTHORITIES, authorities).pem,

@@ -30,6 +30,8 @@ export class SimulatedNetworks {
   readonly scheduler: Scheduler;
   readonly random: SimulatedRandom;
   timing: NetworkTiming;
+  /** DNS records. The function is called for every lookup. Its results are the names of hosts, which look like IPs. */
+  readonly dns = new Map<string, () => readonly string[]>();
   readonly #hosts = new Map<string, SimulatedHost>();
   /** Blocked links, as `from>to`. */
   readonly #blocked = new Set<string>();
@@ -115,7 +117,16 @@ export class SimulatedNetworks {
     return this.#connections;
   }
 
-  async connect(from: SimulatedHost, address: Address): Promise<Connection> {
+  async resolve(name: string): Promise<readonly string[]> {
+    await this.#sleep(this.delayUs());
+    const addresses = this.dns.get(name)?.() ?? [];
+    if (addresses.length === 0) throw new PlatformError("name_not_found", "resolve", name);
+    return addresses;
+  }
+
+  async connect(from: SimulatedHost, to: Address): Promise<Connection> {
+    // Like a real socket, look a name up again for each connection.
+    const address = { host: this.dns.get(to.host)?.()[0] ?? to.host, port: to.port };
     const subject = `${address.host}:${address.port}`;
     const host = this.#hosts.get(address.host);
     if (host === undefined) {
@@ -135,12 +146,12 @@ export class SimulatedNetworks {
       client: { host: from.name, port: this.nextPort() },
       server: { host: address.host, port: address.port },
     });
-    const to = this.#hosts.get(address.host)!;
-    for (const [end, owner] of [[client, from], [server, to]] as const) {
+    const target = this.#hosts.get(address.host)!;
+    for (const [end, owner] of [[client, from], [server, target]] as const) {
       this.#connections.add(end);
       owner.own(end);
     }
-    to.events.sleep(() => accept(server));
+    target.events.sleep(() => accept(server));
     await this.#sleep(this.delayUs());
     return client;
   }
@@ -189,6 +200,19 @@ export class SimulatedHost implements Network {
       if (this.events.isStopped) await new Promise<void>((resolve) => this.events.sleep(resolve));
       if (this.#isHalted) await new Promise<never>(() => {});
     }
+  }
+
+  async resolve(name: string): Promise<readonly string[]> {
+    try {
+      return await this.#networks.resolve(name);
+    } finally {
+      if (this.events.isStopped) await new Promise<void>((resolve) => this.events.sleep(resolve));
+      if (this.#isHalted) await new Promise<never>(() => {});
+    }
+  }
+
+  localAddresses(): readonly string[] {
+    return this.#networks.dns.get(this.name)?.() ?? [];
   }
 
   get openConnections(): number {

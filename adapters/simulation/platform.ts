@@ -3,6 +3,7 @@ import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { HttpServer } from "../../src/platform/http_server.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import type { Tls } from "../../src/platform/tls.ts";
+import { aesGcm } from "../node/cipher.ts";
 import { SimulatedClock } from "./clock.ts";
 import { simulatedCompression } from "./compression.ts";
 import { type DiskEffect, SimulatedDisk } from "./disk.ts";
@@ -62,6 +63,7 @@ export function startProcess(parts: ProcessParts): SimulatedProcess {
   const host = networks.host(parts.hostName, events);
   const platform: Platform = {
     runtime: "simulation",
+    cipher: aesGcm,
     clock,
     compression: simulatedCompression,
     disk,

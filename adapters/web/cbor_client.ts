@@ -6,6 +6,7 @@ import { webPlatform } from "./platform.ts";
 
 export { ClientError } from "../../src/client/http/client_error.ts";
 export { NonRetryable, RetryAfter } from "../../src/client/http/job.ts";
+export { receive } from "./receive.ts";
 export type * from "../../src/client/http/client_interface.ts";
 
 /**

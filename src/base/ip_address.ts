@@ -22,6 +22,28 @@ export function addressOfPeer(peer: string): string {
   return ipAddress(host) ?? host;
 }
 
+/** A CIDR range. Both families use 128 bits: IPv4 addresses are represented as `::ffff:0:0/96`. */
+export interface IpRange {
+  readonly first: bigint;
+  readonly last: bigint;
+}
+
+/** Returns an address as a 128-bit number, or null if `text` is not an IP address. IPv4 is mapped into IPv6. */
+export function ipNumber(text: string): bigint | null {
+  const groups = ipv6Groups(IPV4.test(text) ? `::ffff:${text}` : text);
+  return groups?.reduce((number, group) => number << 16n | BigInt(group), 0n) ?? null;
+}
+
+/** Parses `10.0.0.0/8`, `fd00::/8` or a single address. Returns null if it is invalid or has host bits set. */
+export function parseIpRange(text: string): IpRange | null {
+  const [, address = "", prefix] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const first = ipNumber(address);
+  const hostBits = prefix === undefined ? 0 : (IPV4.test(address) ? 32 : 128) - Number(prefix);
+  if (first === null || hostBits < 0) return null;
+  const mask = (1n << BigInt(hostBits)) - 1n;
+  return (first & mask) === 0n ? { first, last: first | mask } : null;
+}
+
 function ipv6Groups(text: string): number[] | null {
   const halves = text.split("::");
   if (halves.length > 2) return null;

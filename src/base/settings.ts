@@ -9,6 +9,7 @@ import { BUCKET_LIMITS } from "./tiered_storage_limits.ts";
 import { FEATURE_LEVEL_MAX } from "./feature_level.ts";
 import { LIMITS } from "./limits.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
+import { validatePushRule } from "./push_allow.ts";
 import { validateCorsOrigin, validateHttpName, validatePushUrl } from "./web_origin.ts";
 
 const port = integer(0, 65_535);
@@ -117,6 +118,12 @@ export const SETTINGS = z.object({
   metadataPush: flag(text().optional().superRefine(validatedBy(validatePushUrl)), {
     valueName: "URL",
     help: "Push partition leadership to the metadata API at this URL (docs/metadata-api.md)",
+  }),
+  pushAllow: flag(z.array(text().superRefine(validatedBy(validatePushRule))).default([]), {
+    valueName: "TARGET",
+    isList: true,
+    help:
+      "Where push subscriptions may deliver jobs: public, a host such as *.app.example, or a range such as 10.0.0.0/8 (repeatable)",
   }),
   durability: flag(choice(["fsync", "interval", "os"]).default("fsync"), {
     valueName: "MODE",

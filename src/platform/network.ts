@@ -22,6 +22,10 @@ export interface Network {
    * certificate.
    */
   connect(address: Address, tls?: ClientTls): Promise<Connection>;
+  /** Returns all IP addresses of a host name, in order of preference. Fails with `name_not_found` if it has none. */
+  resolve(host: string): Promise<readonly string[]>;
+  /** The IP addresses of this host's network interfaces. */
+  localAddresses(): readonly string[];
 }
 
 export interface Listener {

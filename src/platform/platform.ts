@@ -1,3 +1,4 @@
+import type { Cipher } from "./cipher.ts";
 import type { Clock } from "./clock.ts";
 import type { Compression } from "./compression.ts";
 import type { Disk } from "./disk.ts";
@@ -23,6 +24,8 @@ export interface ProcessUsage {
 export interface Platform {
   /** The runtime's name and version for logs and benchmarks, such as `bun 1.4.5`. */
   readonly runtime: string;
+  /** Needed only by a broker with a secret file and push subscriptions. */
+  readonly cipher?: Cipher;
   readonly clock: Clock;
   readonly compression: Compression;
   /** Storage for the broker's data: the host's file system or memory. */
@@ -31,7 +34,7 @@ export interface Platform {
   readonly files: Disk;
   readonly httpServer: HttpServer;
   readonly network: Network;
-  /** Absent in the simulator. */
+  /** Absent in the simulator. Push subscriptions use `network` instead. */
   readonly outbound?: OutboundHttp;
   readonly pbkdf2: Pbkdf2;
   readonly random: Random;

@@ -46,6 +46,12 @@ export function metadataKeys(text: string): readonly Uint8Array[] | SecretFileEr
   return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "metadata"));
 }
 
+/** Like `adminPasswords`, but derives the AES-256 keys that encrypt the signing secrets of push subscriptions. */
+export function pushKeys(text: string): readonly Uint8Array[] | SecretFileError {
+  const secrets = parseSecrets(text);
+  return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "push"));
+}
+
 /** Why a secret file is invalid. The message is meant to follow the file's name. */
 export interface SecretFileError {
   readonly error: string;

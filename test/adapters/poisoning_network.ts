@@ -8,6 +8,8 @@ export function poisoningNetwork(network: Network): Network {
     listen: (address, onConnection, identity) =>
       network.listen(address, (connection) => onConnection(withPoisoning(connection)), identity),
     connect: (address, tls) => network.connect(address, tls),
+    resolve: (host) => network.resolve(host),
+    localAddresses: () => network.localAddresses(),
   };
 }
 

@@ -38,6 +38,8 @@ test("outbound connections are opened only by code that uses operator-configured
     // Only derives the public key.
     "src/cli/secret_command.ts",
     "src/client/native/native_client.ts",
+    // `--push-allow`
+    "src/coordinator/subscription/endpoint_connector.ts",
     // `--metadata-push`
     "src/server/metadata_push.ts",
     // `--cluster`

@@ -21,7 +21,12 @@ const STUCK_US = 600_000_000;
 
 const unavailable = (): Promise<never> =>
   Promise.reject(new PlatformError("address_not_available", "connect", "nowhere", { detail: "there is no network" }));
-const noNetwork: Network = { listen: unavailable, connect: unavailable };
+const noNetwork: Network = {
+  listen: unavailable,
+  connect: unavailable,
+  resolve: unavailable,
+  localAddresses: () => [],
+};
 
 export interface CrashProcess {
   readonly platform: Platform;

@@ -380,6 +380,8 @@ function fakeNetwork() {
       });
     },
     connect: () => Promise.reject(new Error("not used")),
+    resolve: () => Promise.reject(new Error("not used")),
+    localAddresses: () => [],
   };
   return { network, connect: (connection: Connection) => accept(connection), isListening: () => isListening };
 }

@@ -460,6 +460,20 @@ export interface Job<Data = unknown> {
  */
 export type JobHandler<Data = unknown> = (job: Job<Data>) => unknown;
 
+/** A signing secret of a push subscription (`whsec_…`), or several while the secret is being rotated. */
+export type PushSecret = string | readonly string[] | undefined;
+
+/** Options of `receive`. */
+export interface ReceiveOptions<Env = unknown> {
+  /** Pass a function if the secret is only available during a request, as on Cloudflare Workers. */
+  readonly secret: PushSecret | ((env: Env) => PushSecret | Promise<PushSecret>);
+  /** Called with whatever the handler throws. Defaults to `console.error`. */
+  readonly onError?: ((error: unknown, jobId: string) => unknown) | undefined;
+}
+
+/** An HTTP handler for Cloudflare Workers, Deno, Bun, Next.js and any other server that uses `Request`. */
+export type PushHandler<Env = unknown> = (request: Request, env?: Env) => Promise<Response>;
+
 /** One page of records. */
 export interface Page<Value = unknown> {
   readonly records: readonly StoredRecord<Value>[];

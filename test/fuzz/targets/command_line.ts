@@ -95,7 +95,7 @@ const refusedConnection = () => Promise.reject(new PlatformError("connection_ref
 /** A platform on which no broker can be reached or started, so that only argument handling is exercised. */
 function offlinePlatform(): Platform {
   const platform = currentPlatform({ memory: true });
-  return { ...platform, network: { listen: refusedConnection, connect: refusedConnection } };
+  return { ...platform, network: { ...platform.network, listen: refusedConnection, connect: refusedConnection } };
 }
 
 const PARTS: CliParts = {

@@ -1,5 +1,6 @@
 /** Runs nodes on a simulated network in virtual time, each with a disk that can lose power. */
 import assert from "node:assert/strict";
+import { aesGcm } from "../../../adapters/node/cipher.ts";
 import { SimulatedClock } from "../../../adapters/simulation/clock.ts";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulation/network.ts";
@@ -61,6 +62,7 @@ export class PeerWorld {
     const random = this.#random.stream(`process ${this.#starts}`);
     const platform: Platform = {
       runtime: "simulation",
+      cipher: aesGcm,
       clock,
       compression: simulatedCompression,
       disk,
