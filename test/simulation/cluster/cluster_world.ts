@@ -4,6 +4,7 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { METADATA_LOG_SETTINGS } from "../../../src/metadata/metadata_log.ts";
+import { Violation } from "../observation.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
@@ -89,6 +90,17 @@ export class ClusterWorld extends HostsRun {
   override end(): void {
     super.end();
     for (const restore of this.#restores) restore();
+  }
+
+  /**
+   * I52 promises progress only while the faults affect a minority. A lost disk plus a torn write on another voter is a
+   * majority of three: the torn record may have been acknowledged by those two alone, so the group must wait for an
+   * operator (`raft/repair.ts`). Such a run ends at its first timeout. All safety invariants were checked until then.
+   */
+  override fail(thrown: unknown): void {
+    const isTimeout = thrown instanceof Violation && thrown.invariant === "I52";
+    if (isTimeout && this.truth.hasLostMajority()) this.isDone = true;
+    else super.fail(thrown);
   }
 
   override get faults(): readonly string[] {

@@ -7,6 +7,7 @@ import type { HostedReplica } from "./node_host.ts";
 
 /** The election timeout, less the time between two inspections. */
 const SILENCE_MS = LIMITS.raftElectionMs - 200;
+const SUSPECT = "may have lost records";
 
 export interface VoterState {
   readonly node: NodeId;
@@ -77,6 +78,15 @@ export class GroundTruth {
       [...committed.map(({ voters }) => voters.map((voter) => voter.node)), ...pending].every(keepsMajority);
   }
 
+  /** Whether some group has a voter without a disk and a suspect voter, and no majority of other voters. */
+  hasLostMajority(): boolean {
+    return this.groups().some(({ voters }) => {
+      const lost = voters.filter(({ node }) => this.lost.has(node)).length;
+      const suspect = voters.filter(({ problem }) => problem === SUSPECT).length;
+      return lost > 0 && suspect > 0 && 2 * (lost + suspect) >= voters.length;
+    });
+  }
+
   #findSilentVoters(): void {
     const { hosts, nowMs } = this.#world;
     const [controller] = hosts.flatMap(({ broker, replicas }) =>
@@ -115,7 +125,7 @@ export class GroundTruth {
       : replica.log.failure !== null
       ? "has a failed log"
       : replica.policy.isSuspect === true
-      ? "may have lost records"
+      ? SUSPECT
       : null;
     return { node, problem, durableOffset: replica?.log.durableOffset ?? 0 };
   }
