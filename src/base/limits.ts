@@ -360,7 +360,11 @@ export const LIMITS = {
   producerIdBlock: 1_000,
   /** Groups per broker. Each uses a few KiB, including its members and committed offsets. */
   groupsMax: 100_000,
-  /** Committed offsets across all groups, about 200 bytes each. */
+  /** Memory of all group members on a node: their subscriptions and assignments, plus `groupMemberOverheadBytes` each. */
+  groupMembersBytesMax: 512 * MIB,
+  /** Covers a member's object and its three names of up to `groupNameBytesMax`. Also charged for an unused member id. */
+  groupMemberOverheadBytes: 4 * KIB,
+  /** Committed offsets across all groups, about 200 bytes each. Every 256 characters of metadata count as one more. */
   committedOffsetsMax: 2_000_000,
   /** Members per group, unless configured lower. Every rebalance sends all members to the group leader. */
   groupMembersMax: 10_000,

@@ -2,7 +2,7 @@
  * Runs the operations that `operations/` declares. No other code interprets the fields of the operation table.
  *
  * ```text
- * client request:  acl → quota → intercept → route → handle (here, or on another node by RPC) → quota, audit
+ * client request:  acl → quota → owner → intercept → route → handle (here, or on another node by RPC) → quota, audit
  * peer RPC:        handle
  * ```
  *
@@ -11,11 +11,12 @@
  */
 import type { Pending } from "../base/async.ts";
 import { SentinelError } from "../base/errors.ts";
+import type { Owner } from "../base/fair_share.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { groupError } from "../coordinator/group/types.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
 import type { Origin } from "../security/audit_log.ts";
-import type { Authorizer } from "../security/authorizer.ts";
+import { type Authorizer, shareOwnerOf } from "../security/authorizer.ts";
 import { NO_QUOTAS, quotaError } from "../security/quotas.ts";
 import { type BrokerApi, CLIENT_OPERATIONS, INTERNAL_OPERATIONS } from "./broker_api.ts";
 import type { BrokerNode } from "./broker_node.ts";
@@ -52,9 +53,12 @@ function dispatch(context: DispatchContext, operation: OperationEntry, args: unk
     if (quota.requestBytes !== undefined) caller.quota.use(quota.key, quota.requestBytes(args));
   }
 
+  const owned = caller.owner === null || operation.withOwner === undefined
+    ? args
+    : operation.withOwner(args, caller.owner);
   let result = operation.intercept === undefined
-    ? route(node, forwards, operation, args)
-    : intercept(context, caller, operation, args);
+    ? route(node, forwards, operation, owned)
+    : intercept(context, caller, operation, owned);
   if (isMetered && quota.resultBytes !== undefined) result = meterResult(caller, operation, result);
   return operation.audit === undefined ? result : auditResult(caller, operation, args, result);
 }
@@ -193,6 +197,11 @@ export class CallerDispatcher extends Api {
   withClientId(clientId: string, origin = this.#caller.actor.origin): CallerDispatcher {
     return new CallerDispatcher(this.#node, this.#forwards, this.#caller.withClientId(clientId, origin));
   }
+}
+
+/** Returns the owner of the entries that a protocol adds to its own tables for the client of `broker`. */
+export function ownerOfClient(broker: BrokerApi): Owner {
+  return broker instanceof CallerDispatcher ? shareOwnerOf(broker.authorizer.principal) : null;
 }
 
 /** Returns `broker` for a request that has no client id, so that the audit log can say where it came from. */

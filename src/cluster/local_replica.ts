@@ -2,6 +2,7 @@
  * A partition's replica on this node. It validates producer sequences, appends batches, and acknowledges them when the
  * commit policy reports them committed. Readers never see uncommitted offsets.
  */
+import type { Owner } from "../base/fair_share.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -217,7 +218,7 @@ export class LocalReplica implements Replica, LogListener {
     });
   }
 
-  append(batches: readonly RecordBatch[], { epoch: expected }: AppendOptions = {}): ReplicaAppend {
+  append(batches: readonly RecordBatch[], { epoch: expected, owner }: AppendOptions = {}): ReplicaAppend {
     if (this.#closed !== null) throw this.#closed;
     const { acceptsAppends, epoch } = this.#policy;
     if (!acceptsAppends) throw notLeader(this);
@@ -226,7 +227,7 @@ export class LocalReplica implements Replica, LogListener {
         `The append expects leader epoch ${expected}, but ${this.topic}-${this.partition} is in epoch ${epoch}`;
       throw new SentinelError("not_leader", detail);
     }
-    const original = this.#findDuplicate(batches);
+    const original = this.#findDuplicate(batches, owner ?? null);
     if (original !== null) {
       return { first: original.baseOffset, acknowledged: this.#waitForOriginal(original), original };
     }
@@ -496,7 +497,7 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   /** Returns the stored batch that this batch duplicates, or null if it should be appended. */
-  #findDuplicate(batches: readonly RecordBatch[]): ProducerBatch | null {
+  #findDuplicate(batches: readonly RecordBatch[], owner: Owner): ProducerBatch | null {
     const batch = batches[0]!;
     if (!batch.hasProducerId) return null;
     assert(
@@ -505,7 +506,7 @@ export class LocalReplica implements Replica, LogListener {
     );
     // A failed log cannot detect duplicates, because it does not know which batches reached the disk.
     if (this.#log.failure !== null) throw this.#log.failure;
-    const verdict = this.#log.producers.check(batch, this.#clock.monotonicMs());
+    const verdict = this.#log.producers.check(batch, this.#clock.monotonicMs(), owner);
     if (verdict.kind === "duplicate") return verdict.original;
     if (verdict.kind === "append") return null;
     throw new SentinelError(verdict.code, `${this.topic}-${this.partition}: ${verdict.detail}`);

@@ -39,6 +39,8 @@ export interface ReplicaAppend {
 export interface AppendOptions {
   /** If set, the append fails with `not_leader` unless this is the current leader epoch. */
   readonly epoch?: Epoch;
+  /** Owns the state of an idempotent producer that is new to the partition. */
+  readonly owner?: string;
 }
 
 /** Compacts the committed part of a partition. See `LogCompaction`. */

@@ -1,14 +1,17 @@
 /**
  * Admission control: limits the resources held by all HTTP requests together. A request that exceeds a limit is
- * rejected immediately with 429 instead of being queued.
+ * rejected immediately with 429 instead of being queued. Each principal gets a fair share of the counts.
  */
 import { SentinelError } from "../base/errors.ts";
+import { FairShare, type Owner } from "../base/fair_share.ts";
 import type { HttpLimits } from "./http_options.ts";
 
 /** The resources that one request holds. */
 export interface Reservation {
   /** `work`: an ordinary request. `wait`: a long poll or stream, which has a separate limit. `left`: released. */
   kind: "work" | "wait" | "left";
+  /** Null until the request is authenticated. */
+  owner: Owner;
   bodyBytes: number;
   /** Cancels the long poll or stream. Called by `stop`. */
   cancelWait: (() => void) | null;
@@ -17,17 +20,21 @@ export interface Reservation {
 export class AdmissionControl {
   readonly #limits: HttpLimits;
   readonly #waiting: Set<Reservation> = new Set();
-  #inFlight = 0;
+  readonly #inFlight: FairShare;
+  readonly #waits: FairShare;
+  readonly #searches: FairShare;
   #bodiesBytes = 0;
-  #searches = 0;
   #stopping = false;
 
   constructor(limits: HttpLimits) {
     this.#limits = limits;
+    this.#inFlight = new FairShare(limits.httpRequestsInFlightMax, "requests in flight");
+    this.#waits = new FairShare(limits.httpWaitsMax, "long polls and streams");
+    this.#searches = new FairShare(limits.httpSearchesMax, "concurrent searches");
   }
 
   get requestsInFlight(): number {
-    return this.#inFlight;
+    return this.#inFlight.used;
   }
 
   get waits(): number {
@@ -45,11 +52,21 @@ export class AdmissionControl {
 
   /** Admits a request. Throws `overloaded` if too many requests are in flight. */
   enter(): Reservation {
-    if (this.#inFlight >= this.#limits.httpRequestsInFlightMax) {
-      throw overloaded(`Too many requests in flight: ${this.#inFlight}`, this.#limits.httpRequestsInFlightMax);
+    charge(this.#inFlight, null);
+    return { kind: "work", owner: null, bodyBytes: 0, cancelWait: null };
+  }
+
+  /** Moves a request that was just admitted to the share of its principal. Throws `overloaded` if that is exhausted. */
+  assign(reservation: Reservation, owner: Owner): void {
+    if (owner === null) return;
+    this.#inFlight.release(null);
+    try {
+      charge(this.#inFlight, owner);
+    } catch (thrown) {
+      reservation.kind = "left";
+      throw thrown;
     }
-    this.#inFlight += 1;
-    return { kind: "work", bodyBytes: 0, cancelWait: null };
+    reservation.owner = owner;
   }
 
   /**
@@ -70,31 +87,29 @@ export class AdmissionControl {
    * Moves a request from the in-flight count to the count of long polls and streams. Throws `overloaded` at the limit.
    */
   beginWait(reservation: Reservation, cancelWait: () => void): void {
-    if (this.#waiting.size >= this.#limits.httpWaitsMax) {
-      throw overloaded(`Too many long polls and streams: ${this.#waiting.size}`, this.#limits.httpWaitsMax);
+    if (reservation.kind === "work") {
+      charge(this.#waits, reservation.owner);
+      this.#inFlight.release(reservation.owner);
     }
-    this.#inFlight -= 1;
+    if (reservation.kind === "left") return cancelWait();
     reservation.kind = "wait";
     reservation.cancelWait = cancelWait;
     this.#waiting.add(reservation);
   }
 
   /** Admits a search, which has its own limit because it scans the log. The caller must call `endSearch`. */
-  beginSearch(): void {
-    if (this.#searches >= this.#limits.httpSearchesMax) {
-      throw overloaded(`Too many concurrent searches: ${this.#searches}`, this.#limits.httpSearchesMax);
-    }
-    this.#searches += 1;
+  beginSearch({ owner }: Reservation): void {
+    charge(this.#searches, owner);
   }
 
-  endSearch(): void {
-    this.#searches -= 1;
+  endSearch({ owner }: Reservation): void {
+    this.#searches.release(owner);
   }
 
   /** Releases the reservation. Idempotent, because both the client and the server can close a stream. */
   leave(reservation: Reservation): void {
-    if (reservation.kind === "work") this.#inFlight -= 1;
-    else this.#waiting.delete(reservation);
+    if (reservation.kind === "work") this.#inFlight.release(reservation.owner);
+    else if (this.#waiting.delete(reservation)) this.#waits.release(reservation.owner);
     reservation.kind = "left";
     reservation.cancelWait = null;
     this.#bodiesBytes -= reservation.bodyBytes;
@@ -106,6 +121,12 @@ export class AdmissionControl {
     this.#stopping = true;
     for (const reservation of [...this.#waiting]) reservation.cancelWait?.();
   }
+}
+
+function charge(share: FairShare, owner: Owner): void {
+  if (share.tryAdd(owner)) return;
+  const { message } = share.error(owner, "Retry later");
+  throw new SentinelError("overloaded", message, { details: { limit: share.capacity } });
 }
 
 function overloaded(what: string, limit: number): SentinelError {

@@ -2,7 +2,7 @@
 import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { withOrigin } from "../broker/dispatcher.ts";
+import { ownerOfClient, withOrigin } from "../broker/dispatcher.ts";
 import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
@@ -126,6 +126,7 @@ async function runRoute(
   path: PathParameters,
 ): Promise<Response> {
   const startedMs = app.clock.monotonicMs();
+  app.admission.assign(exchange.reservation, ownerOfClient(app.broker));
   if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
   const task = () => route.handle(app, exchange, path);
   const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.quota, task));

@@ -63,14 +63,14 @@ export async function searchTopic(app: HttpAppContext, exchange: Exchange, path:
   const query = readQuery(exchange.request.url);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
-  app.admission.beginSearch();
+  app.admission.beginSearch(exchange.reservation);
   const windowBytes = app.memory.reserve(WINDOW_BYTES);
   try {
     const [states = []] = await app.broker.partitionStates([topic]);
     return await search(app, exchange, { description, states, query, windowBytes });
   } finally {
     app.memory.release(windowBytes);
-    app.admission.endSearch();
+    app.admission.endSearch(exchange.reservation);
   }
 }
 

@@ -2,6 +2,7 @@
  * The topics according to the metadata log. This is a deterministic state machine: the same records produce the same
  * table on every node and after every restart.
  */
+import { FairShare } from "../base/fair_share.ts";
 import type { MetadataRecord } from "./metadata_log.ts";
 import type { StorageEngine } from "../cluster/partition_store.ts";
 import type { NodeId, Offset, PartitionId, TimestampMs } from "../base/ids.ts";
@@ -31,6 +32,8 @@ export interface TopicEntry extends StoredSettings {
   readonly firstOffsets?: readonly Offset[];
   /** Recent partition counts, each with the time at which it ended. Deduplication looks for earlier attempts there. */
   readonly previousCounts?: readonly (readonly [partitions: number, untilMs: TimestampMs])[];
+  /** The principal that created the topic, whose share it counts against. Older nodes ignore the field. */
+  readonly owner?: string;
 }
 
 /** The start or completion of a partition reassignment. */
@@ -56,6 +59,7 @@ export function topicRecord(entry: TopicEntry): MetadataRecord {
     ...moved,
     ...(firstOffsets && { firstOffsets }),
     ...(previousCounts && { previousCounts }),
+    ...(entry.owner === undefined ? {} : { owner: entry.owner }),
     config,
   };
 }
@@ -80,7 +84,8 @@ export class TopicTable {
   /** Topic names by `collisionName`. */
   readonly #byCollisionName = new Map<string, string>();
   readonly #bootstrapNode: NodeId | null;
-  #partitions = 0;
+  readonly topicShare = new FairShare(LIMITS.topicsMax, "topics");
+  readonly partitionShare = new FairShare(LIMITS.brokerPartitionsMax, "partitions");
   /** Names of the topics that changed since the last `drainChanged` call. */
   #changed = new Set<string>();
 
@@ -97,7 +102,7 @@ export class TopicTable {
 
   /** The total number of partitions in all topics. */
   get partitionCount(): number {
-    return this.#partitions;
+    return this.partitionShare.used;
   }
 
   get(name: string): TopicEntry | undefined {
@@ -153,10 +158,10 @@ export class TopicTable {
     switch (record.type) {
       case "snapshot":
         this.markAllChanged();
+        for (const entry of this.#byName.values()) this.#charge(entry, -1);
         this.#byName.clear();
         this.#nameById.clear();
         this.#byCollisionName.clear();
-        this.#partitions = 0;
         return;
       case "topic":
         return this.#put({
@@ -170,6 +175,7 @@ export class TopicTable {
           ...(record["growsTo"] === undefined ? {} : { growsTo: readCount(record, "growsTo") }),
           ...readFirstOffsets(record),
           ...readPreviousCounts(record),
+          ...(record["owner"] === undefined ? {} : { owner: readString(record, "owner") }),
         });
       case "change": {
         const entry = this.#entryOf(readString(record, "id"));
@@ -189,7 +195,7 @@ export class TopicTable {
         this.#byName.delete(entry.name);
         this.#nameById.delete(entry.topicId);
         this.#byCollisionName.delete(collisionName(entry.name));
-        this.#partitions -= entry.partitions;
+        this.#charge(entry, -1);
         this.#changed.add(entry.name);
         return;
       }
@@ -232,11 +238,17 @@ export class TopicTable {
         `The metadata log creates topic ${entry.name} twice or reduces its partition count`,
       );
     }
-    this.#partitions += entry.partitions - (previous?.partitions ?? 0);
+    if (previous !== undefined) this.#charge(previous, -1);
+    this.#charge(entry, 1);
     this.#byName.set(entry.name, entry);
     this.#byCollisionName.set(collisionName(entry.name), entry.name);
     this.#nameById.set(entry.topicId, entry.name);
     this.#changed.add(entry.name);
+  }
+
+  #charge({ owner, partitions }: TopicEntry, sign: 1 | -1): void {
+    this.topicShare.add(owner ?? null, sign);
+    this.partitionShare.add(owner ?? null, sign * partitions);
   }
 
   #entryOf(topicId: string): TopicEntry {

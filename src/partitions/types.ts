@@ -27,6 +27,8 @@ export type Acks = "none" | "leader" | "all";
 export type AckDurability = "memory" | "os" | "interval" | "fsync" | "quorum-fsync";
 
 export interface ProduceOptions {
+  /** Set by the dispatcher. Owns the pending bytes, a new producer and an auto-created topic. See `FairShare`. */
+  readonly owner?: string;
   /**
    * The producer's first batch is unacknowledged. Fails with `out_of_order_sequence` unless the partition knows the
    * producer.
@@ -49,6 +51,8 @@ export interface ProduceOptions {
 export interface IdempotentOptions extends Pick<ProduceOptions, "acks" | "expectedOffset" | "flushes"> {
   /** The ids of different owners never match. For a client, the dispatcher sets it to `ownerOf` the principal. */
   readonly owner?: string;
+  /** Set by the dispatcher. Becomes `ProduceOptions.owner`, which all subjects of a signing key share. */
+  readonly chargedTo?: string;
   /** The key only protects the client's own retries, so its window is `dedupRetryWindowMs`. */
   readonly isRetryKey?: boolean;
 }
@@ -101,6 +105,8 @@ export interface FetchPartition {
 }
 
 export interface FetchRequest {
+  /** Set by the dispatcher. Owns the fetch while it waits. See `FairShare`. */
+  readonly owner?: string;
   readonly partitions: readonly FetchPartition[];
   /**
    * Set if the client reads all partitions of one topic, to the count that it knows. The wait ends if the topic has
@@ -251,6 +257,8 @@ export interface TopicWithState extends TopicDescription {
 }
 
 export interface CreateTopicOptions {
+  /** Set by the dispatcher. Owns the topic and its partitions. See `FairShare`. */
+  readonly owner?: string;
   /** Default: the broker's `--partitions`. */
   readonly partitions?: number;
   /**

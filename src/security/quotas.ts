@@ -2,6 +2,7 @@
  * Client quotas and their usage on this node. As in Kafka, the most specific quota applies: user and client id take
  * precedence over user, user over client id, and a named entity over the default.
  */
+import { FairShare } from "../base/fair_share.ts";
 import { type Quota, type QuotaChange, type QuotaEntity, type QuotaKey, quotaSchema } from "../base/quota.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -60,6 +61,8 @@ export function sum(numbers: readonly number[]): number {
 
 /** `paidMs` is the monotonic time at which the quota rate will have covered all recorded usage. */
 interface Meter {
+  /** The user whose request created the meter. */
+  readonly owner: string;
   paidMs: number;
   /** The version of the quotas under which the usage was recorded. */
   version: number;
@@ -70,6 +73,7 @@ interface Limit {
   readonly key: QuotaKey;
   readonly perSecond: number;
   readonly meter: string;
+  readonly user: string;
 }
 
 function keyOf({ user, clientId }: QuotaEntity): string {
@@ -85,6 +89,7 @@ export class Quotas {
   readonly #clock: Clock;
   readonly #quotas = new Map<string, Quota>();
   readonly #meters = new Map<string, Meter>();
+  readonly #meterShare = new FairShare(LIMITS.quotaMetersMax, "quota meters");
   #version = 0;
   #lastEvictionMs = -Infinity;
 
@@ -185,17 +190,27 @@ export class Quotas {
       if (perSecond === undefined) continue;
       // A default quota applies to each client separately.
       const sharing = { ...("user" in entity ? { user } : {}), ...("clientId" in entity ? { clientId } : {}) };
-      return { key, perSecond, meter: `${key} ${keyOf(sharing)}` };
+      return { key, perSecond, user, meter: `${key} ${keyOf(sharing)}` };
     }
     return null;
   }
 
-  /** When `quotaMetersMax` is reached, all further clients share one meter per quota type. */
-  #meterOf({ key, meter: own }: Limit): Meter {
+  /**
+   * A user's clients beyond its share of `quotaMetersMax` share one meter per quota type. Once the table is full, so do
+   * the clients of all further users.
+   */
+  #meterOf({ key, user, meter: own }: Limit): Meter {
     const nowMs = this.#clock.monotonicMs();
-    const name = this.#meters.has(own) || this.#hasCapacity(nowMs) ? own : key;
-    const meter = this.#meters.get(name) ?? { paidMs: nowMs, version: this.#version };
-    this.#meters.set(name, meter);
+    let name = own;
+    if (!this.#meters.has(own) && !this.#hasCapacity(user, nowMs)) {
+      name = `${key} of ${user}`;
+      if (!this.#meters.has(name) && this.#meters.size >= LIMITS.quotaMetersMax) name = key;
+    }
+    let meter = this.#meters.get(name);
+    if (meter === undefined) {
+      this.#meters.set(name, meter = { owner: user, paidMs: nowMs, version: this.#version });
+      this.#meterShare.add(user);
+    }
     // Usage recorded under the previous quotas does not cause throttling.
     if (meter.version !== this.#version) meter.paidMs = Math.min(meter.paidMs, nowMs + LIMITS.quotaWindowMs);
     meter.version = this.#version;
@@ -204,11 +219,15 @@ export class Quotas {
   }
 
   /** Whether another meter fits. At the limit, evicts idle meters, at most once per second. */
-  #hasCapacity(nowMs: number): boolean {
-    if (this.#meters.size < LIMITS.quotaMetersMax) return true;
+  #hasCapacity(user: string, nowMs: number): boolean {
+    if (this.#meterShare.available(user) > 0) return true;
     if (nowMs - this.#lastEvictionMs < 1_000) return false;
     this.#lastEvictionMs = nowMs;
-    for (const [name, { paidMs }] of this.#meters) if (paidMs <= nowMs) this.#meters.delete(name);
-    return this.#meters.size < LIMITS.quotaMetersMax;
+    for (const [name, { owner, paidMs }] of this.#meters) {
+      if (paidMs > nowMs) continue;
+      this.#meters.delete(name);
+      this.#meterShare.release(owner);
+    }
+    return this.#meterShare.available(user) > 0;
   }
 }

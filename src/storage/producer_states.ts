@@ -13,7 +13,8 @@
  *   OUT_OF_ORDER_SEQUENCE_NUMBER. Sentinel stores all five.
  * - A producer expires after 24 idle hours on the monotonic clock, counted again from each startup. Clock jumps, old
  *   record timestamps, trims and retention therefore never turn a retry into a new batch. At the producer limit, a new
- *   producer is rejected unless one that has been idle for an hour can be evicted.
+ *   producer is rejected unless one that has been idle for an hour can be evicted. Each owner has a fair share of
+ *   the limits. Only the leader that admitted a producer knows its owner, and only until it restarts.
  * - Compaction must retain the last batch of each active producer (`lastOffsets`), or a replay without a snapshot would
  *   lose its sequence number. As in Kafka, an empty batch is enough.
  * - The state also has the range of offsets in which batches have deduplication ids, so that an index of those ids can
@@ -23,6 +24,7 @@
  *   every client treats as fatal.
  */
 import type { ErrorCode } from "../base/errors.ts";
+import { FairShare, type Owner } from "../base/fair_share.ts";
 import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { hasDedupId } from "../records/dedup_header.ts";
@@ -68,6 +70,7 @@ interface TrackedProducer {
   readonly state: ProducerState;
   /** The monotonic time of the producer's last write, or of the restore. */
   readonly seenMs: number;
+  readonly owner: Owner;
 }
 
 /** An append that can still be rolled back. */
@@ -93,13 +96,15 @@ export class ProducerStates {
   /** In offset order. Bounded by the limits of the log's queue. */
   readonly #undo: Undo[] = [];
   readonly #budget: ProducerBudget;
-  readonly #producersMax: number;
+  readonly #share: FairShare;
+  /** The new producer that `check` accepted last, whose batch is appended next. */
+  #admitted: { readonly producerId: ProducerId; readonly owner: Owner } | null = null;
   /** Covers every batch with a deduplication id, and possibly more. Null if the log has never had one. */
   dedupRange: OffsetRange | null = null;
 
   constructor(budget: ProducerBudget, producersMax: number = LIMITS.partitionProducersMax) {
     this.#budget = budget;
-    this.#producersMax = producersMax;
+    this.#share = new FairShare(producersMax, "producers of this partition");
   }
 
   get size(): number {
@@ -107,11 +112,11 @@ export class ProducerStates {
   }
 
   /** Checks the epoch and sequence of a batch that has a producer id, before it is assigned an offset. */
-  check(batch: RecordBatch, nowMs: number): ProducerVerdict {
+  check(batch: RecordBatch, nowMs: number, owner: Owner = null): ProducerVerdict {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence } = batch;
     if (producerId === DEDUP_RANGE_PRODUCER) return rejected("invalid_record", `Producer id ${producerId} is reserved`);
     const known = this.get(producerId, nowMs);
-    if (known === null) return this.#hasCapacity(nowMs) ? APPEND : this.#limitReached();
+    if (known === null) return this.#admit(producerId, owner, nowMs);
     const producer = `Producer ${producerId} with epoch ${epoch}`;
     const last = known.batches.at(-1)!;
     if (epoch === known.epoch) {
@@ -213,8 +218,7 @@ export class ProducerStates {
   }
 
   clear(): void {
-    this.#budget.producers -= this.#known.size;
-    this.#known.clear();
+    for (const producerId of this.#known.keys()) this.#remove(producerId);
     this.#undo.length = 0;
     this.dedupRange = null;
   }
@@ -270,40 +274,47 @@ export class ProducerStates {
 
   /** A log can contain more producers than the limit allows. The least recently active ones are evicted. */
   #putBounded(state: ProducerState, nowMs: number): void {
-    this.#remove(state.producerId);
+    const { producerId } = state;
+    const known = this.#known.get(producerId);
+    if (known !== undefined) {
+      this.#known.delete(producerId);
+      this.#known.set(producerId, { state, seenMs: nowMs, owner: known.owner });
+      return;
+    }
     for (const oldest of this.#known.keys()) {
-      if (this.#known.size < this.#producersMax) break;
+      if (this.#known.size < this.#share.capacity) break;
       this.#remove(oldest);
     }
-    this.#put(state.producerId, { state, seenMs: nowMs });
+    const owner = this.#admitted?.producerId === producerId ? this.#admitted.owner : null;
+    this.#put(producerId, { state, seenMs: nowMs, owner });
   }
 
-  /**
-   * Whether a new producer fits. If necessary, evicts producers that have been idle for longer than any client retries.
-   */
-  #hasCapacity(nowMs: number): boolean {
+  /** Accepts a new producer if it fits. If necessary, evicts producers that have been idle for longer than any client retries. */
+  #admit(producerId: ProducerId, owner: Owner, nowMs: number): ProducerVerdict {
     this.expire(nowMs);
-    const isFull = (): boolean => this.#known.size >= this.#producersMax || this.#budget.isFull;
+    const fullShare = () => [this.#share, this.#budget].find((share) => share.available(owner) === 0);
     for (const [oldest, { seenMs }] of this.#known) {
-      if (!isFull() || nowMs - seenMs < LIMITS.producerIdleMsMin) break;
+      if (nowMs - seenMs < LIMITS.producerIdleMsMin || fullShare() === undefined) break;
       this.#remove(oldest);
     }
-    return !isFull();
-  }
-
-  #limitReached(): ProducerVerdict {
-    const detail = `Producer limit reached: this partition tracks ${this.#known.size} producers and the broker ` +
-      `tracks ${this.#budget.producers}. Reuse producers, or retry later`;
-    return rejected("overloaded", detail);
+    const error = fullShare()?.error(owner, "Reuse producers, or retry later");
+    if (error !== undefined) return rejected(error.code, `Producer limit reached. ${error.message}`);
+    this.#admitted = { producerId, owner };
+    return APPEND;
   }
 
   #put(producerId: ProducerId, known: TrackedProducer): void {
     this.#known.set(producerId, known);
-    this.#budget.producers += 1;
+    this.#share.add(known.owner);
+    this.#budget.add(known.owner);
   }
 
   #remove(producerId: ProducerId): void {
-    if (this.#known.delete(producerId)) this.#budget.producers -= 1;
+    const known = this.#known.get(producerId);
+    if (known === undefined) return;
+    this.#known.delete(producerId);
+    this.#share.release(known.owner);
+    this.#budget.release(known.owner);
   }
 }
 
@@ -338,10 +349,8 @@ function rejected(code: ErrorCode, detail: string): ProducerVerdict {
 }
 
 /** Counts the producers that are tracked across all partitions of a broker. */
-export class ProducerBudget {
-  producers = 0;
-
-  get isFull(): boolean {
-    return this.producers >= LIMITS.brokerProducersMax;
+export class ProducerBudget extends FairShare {
+  constructor() {
+    super(LIMITS.brokerProducersMax, "idempotent producers");
   }
 }

@@ -50,7 +50,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a retried batch is appended twice", "replicas", [
     REPLICA,
-    "const original = this.#findDuplicate(batches);",
+    "const original = this.#findDuplicate(batches, owner ?? null);",
     "const original = null;",
   ]),
   mutant("a follower does not track producer sequences", "replicas-leaders", [

@@ -137,15 +137,16 @@ test("Quotas applies the default user quota per user, and shares a user's quota 
   equal(throttleMsOf("third", "a"), 0);
 });
 
-test("Quotas shares one meter among client ids beyond quotaMetersMax, until idle meters expire", () => {
+test("Quotas shares one meter among the client ids beyond a user's share of quotaMetersMax, until idle meters expire", () => {
   const { quotas, clock } = quotasOf({ clientId: null, limits: produceLimit(1) });
   const throttleMsOf = (clientId: string) => quotas.quotaFor("app", clientId).throttleTimeMs("producer_byte_rate");
-  for (let id = 0; id < LIMITS.quotaMetersMax; id += 1) {
+  for (let id = 0; id < LIMITS.quotaMetersMax / 2; id += 1) {
     quotas.quotaFor("app", `${id}`).use("producer_byte_rate", 1);
   }
   equal(throttleMsOf("new"), 0);
   quotas.quotaFor("app", "new").use("producer_byte_rate", 1_000);
   ok(throttleMsOf("newer") > 0);
+  equal(quotas.quotaFor("other", "newer").throttleTimeMs("producer_byte_rate"), 0);
   clock.advance(1_000);
   equal(throttleMsOf("newest"), 0);
 });

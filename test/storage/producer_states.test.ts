@@ -97,7 +97,7 @@ test("ProducerStates: rolls back when the log is truncated", () => {
   );
   partition.rollBackTo(1);
   assert.equal(partition.producers.size, 1);
-  assert.equal(partition.budget.producers, 1);
+  assert.equal(partition.budget.used, 1);
   assert.equal(partition.send(1, 0), "duplicate 0");
   assert.equal(partition.send(1, 1), "append 1", "a rolled-back sequence is accepted again");
   assert.equal(partition.send(2, 0), "append 2");
@@ -124,7 +124,7 @@ test("ProducerStates: expires a producer after exactly producer.id.expiration.ms
   partition.nowMs += LIMITS.producerIdExpirationMs;
   partition.producers.expire(partition.nowMs);
   assert.equal(partition.producers.size, 0);
-  assert.equal(partition.budget.producers, 0);
+  assert.equal(partition.budget.used, 0);
 });
 
 test("ProducerStates: rejects new producers at the limit until an idle one can be evicted", () => {
@@ -143,9 +143,9 @@ test("ProducerStates: rejects new producers at the limit until an idle one can b
 
 test("ProducerStates: enforces the broker-wide producer limit", () => {
   const partition = new Partition();
-  partition.budget.producers = LIMITS.brokerProducersMax;
+  partition.budget.add(null, LIMITS.brokerProducersMax);
   assert.equal(partition.send(1, 0), "overloaded");
-  partition.budget.producers -= 1;
+  partition.budget.release(null);
   assert.equal(partition.send(1, 0), "append 0");
 });
 

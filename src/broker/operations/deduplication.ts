@@ -67,12 +67,13 @@ export async function produceDeduplicated(
   assertNotInternal(name);
   const router = { sha256: node.platform.sha256, partitioner: node.settings.partitioner };
   const request = new DedupRequest(router, key, records, options);
-  const { acks, expectedOffset, flushes = false } = options;
-  const forwarded = expectedOffset === undefined ? { acks, flushes } : { acks, flushes, expectedOffset };
+  const { acks, expectedOffset, flushes = false, chargedTo: owner } = options;
+  const common = owner === undefined ? { acks, flushes } : { acks, flushes, owner };
+  const forwarded = expectedOffset === undefined ? common : { ...common, expectedOffset };
   if (node.member?.isEnabled("deduplication") === false && !await enableDeduplication(node)) {
     return await produceAtLevel0(node, name, key, records, forwarded);
   }
-  const topic = node.topics.get(name) ?? await createTopic(node, name, records);
+  const topic = node.topics.get(name) ?? await createTopic(node, name, records, owner);
   const count = topic.entry.partitions;
   assertPartitionsExist(name, records, count);
   const routes = request.groups.map((group) => request.route(group, count));
@@ -95,9 +96,14 @@ export async function produceDeduplicated(
   return { replayed: isUnchanged && outcomes.length > 0 && outcomes.every(({ ok }) => ok), outcomes };
 }
 
-async function createTopic(node: BrokerNode, name: string, records: readonly ProducerRecord[]): Promise<Topic> {
+async function createTopic(
+  node: BrokerNode,
+  name: string,
+  records: readonly ProducerRecord[],
+  owner?: string,
+): Promise<Topic> {
   await node.refreshIfUnknown([name]);
-  return node.topics.get(name) ?? await node.produceService.createFor(name, records);
+  return node.topics.get(name) ?? await node.produceService.createFor(name, records, owner);
 }
 
 async function appendAtLeader(

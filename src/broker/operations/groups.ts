@@ -70,6 +70,7 @@ export const GROUP_OPERATIONS = {
     handle: (node: BrokerNode, groupId: string, request: JoinGroupRequest) => node.groups.join(groupId, request),
     acl: onGroup("read"),
     denied: (code, [, request]) => joinFailure(code, request.memberId),
+    withOwner: ([groupId, request], owner) => [groupId, { ...request, owner }],
     ...ofGroup("join"),
     idempotent: true,
     waitMs: () => LIMITS.groupSessionTimeoutMsMax,
@@ -111,6 +112,7 @@ export const GROUP_OPERATIONS = {
     ) => node.groups.commitOffsets(groupId, member, partitions, options),
     acl: onGroup("read"),
     denied: (error, [, , partitions]) => partitions.map(({ topic, partition }) => ({ topic, partition, error })),
+    withOwner: ([groupId, member, partitions, options], owner) => [groupId, member, partitions, { ...options, owner }],
     ...ofGroup("commitOffsets"),
     idempotent: true,
     intercept: async (caller, [groupId, member, partitions, options], next) => {

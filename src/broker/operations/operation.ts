@@ -66,6 +66,9 @@ interface NotForwarded<Args, Result> {
   readonly route: "local" | ((node: BrokerNode, args: Args) => Result);
 }
 
+/** Makes TypeScript infer an array literal as a tuple, which it does not do for `NoInfer<Args>` alone. */
+type Tuple<Args> = Args & { readonly 0?: unknown };
+
 /** Declares the steps that apply only to requests from clients, in the order in which they run. */
 interface ClientSteps<Args, Result> {
   /** `authenticated` requires valid credentials but no ACL. `public` requires nothing. */
@@ -78,6 +81,8 @@ interface ClientSteps<Args, Result> {
     readonly requestBytes?: (args: Args) => number;
     readonly resultBytes?: (value: Resolved<Result>) => number;
   };
+  /** Returns the arguments with the owner of the entries that the call adds to shared tables. See `FairShare`. */
+  readonly withOwner?: (args: Args, owner: string) => Tuple<Args>;
   /** Wraps the rest of the call, `next`, in a step that depends on the caller, such as authorizing individual items. */
   readonly intercept?: (caller: Caller, args: Args, next: (args: Args) => Result) => Result;
   /** Returns the audit log line for a successful call, or null for none. It must not contain tokens or passwords. */
@@ -115,7 +120,7 @@ type Declaration<Args extends unknown[], Result> =
 
 type SyncDeclaration<Args extends unknown[], Result> =
   & Handler<Args, Result>
-  & Pick<ClientSteps<NoInfer<Args>, NoInfer<Result>>, "acl" | "intercept">
+  & Pick<ClientSteps<NoInfer<Args>, NoInfer<Result>>, "acl" | "withOwner" | "intercept">
   & { readonly route: "local" };
 
 /** Declares an operation that returns a promise. It reports every error, including a denial, by rejecting. */

@@ -55,7 +55,8 @@ export const RECORD_OPERATIONS = {
     acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
     route: (node, [topic, records, options]) => scatterRecords(node, topic, records, options),
     quota: { key: "producer_byte_rate", requestBytes: ([, records]) => bytesOf(records) },
-    intercept: (caller, args, next) => caller.pendingRecords.hold(args[1], () => next(args)),
+    withOwner: ([topic, records, options], owner) => [topic, records, { ...options, owner }],
+    intercept: (caller, args, next) => caller.pendingRecords.hold(args[1], () => next(args), caller.owner),
   }),
 
   /**
@@ -72,9 +73,10 @@ export const RECORD_OPERATIONS = {
     acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
     route: "local",
     quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
+    withOwner: ([topic, key, records, options], chargedTo) => [topic, key, records, { ...options, chargedTo }],
     intercept: (caller, [topic, key, records, options], next) => {
       const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
-      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]));
+      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]), caller.owner);
     },
   }),
 
@@ -93,6 +95,7 @@ export const RECORD_OPERATIONS = {
       requestBytes: ([, , batch]) => batch.sizeBytes,
       resultBytes: (ack) => ack.grownBytes ?? 0,
     },
+    withOwner: ([topic, partition, batch, options], owner) => [topic, partition, batch, { ...options, owner }],
   }),
 
   /** Returns a producer id that has never been assigned, even before a crash. Its epoch and sequence start at 0. */
@@ -143,6 +146,7 @@ export const RECORD_OPERATIONS = {
       key: "consumer_byte_rate",
       resultBytes: (fetched) => sum(fetched.flatMap(({ batches }) => batches.map(({ sizeBytes }) => sizeBytes))),
     },
+    withOwner: ([request], owner) => [{ ...request, owner }],
     intercept: fetchAuthorizedPartitions,
   }),
 
@@ -226,6 +230,7 @@ export const KEY_OPERATIONS = {
     acl: (caller, [{ topic }]) => caller.authorize("read", "topic", topic),
     route: (node, [request]) => forwardKeyLookup(node, request),
     quota: { key: "consumer_byte_rate", resultBytes: ({ record }) => record === null ? 0 : recordBytes(record, 0, 0) },
+    withOwner: ([request], owner) => [{ ...request, owner }],
   }),
 
   progress: syncOperation({
@@ -356,6 +361,7 @@ async function scatterRecords(
   return await node.forwardedProduces.topicCreation.run(
     topic,
     (known) => appendAtLeaders(node, known, records, options),
+    options.owner,
   );
 }
 
@@ -399,7 +405,7 @@ async function forwardBatch(
   await node.refreshIfUnknown([topic]);
   if (node.topics.get(topic) === undefined) {
     node.produceService.checkBatch(topic, partition, batch);
-    await node.router.run(TOPIC_OPERATIONS.getOrCreateTopic, [topic]);
+    await node.router.run(TOPIC_OPERATIONS.getOrCreateTopic, [topic, options.owner]);
   }
   const chosen = partition ?? node.produceService.nextPartition(node.topics.get(topic)?.entry.partitions ?? 1);
   const append = (guarded: ProduceOptions) => node.router.run(RECORD_RPCS.appendBatch, [topic, chosen, batch, guarded]);

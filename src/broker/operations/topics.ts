@@ -28,6 +28,7 @@ export const TOPIC_OPERATIONS = {
     handle: createTopic,
     acl: (caller, [name]) => caller.authorizeCreate(name),
     route: async (node, args) => await withLeaderStates(node, await createTopic(node, ...args)),
+    withOwner: ([name, options], owner) => [name, { ...options, owner }],
     audit: ([name, options = {}]) => `created topic ${name}: ${JSON.stringify(options)}`,
   }),
 
@@ -37,6 +38,7 @@ export const TOPIC_OPERATIONS = {
       node.topics.changes.plan(name, options),
     acl: (caller, [name]) => caller.authorizeCreate(name),
     route: "local",
+    withOwner: ([name, options], owner) => [name, { ...options, owner }],
   }),
 
   /** Deletes a topic and its data. Fails with `unknown_topic` if it does not exist or its id is not `topicId`. */
@@ -73,18 +75,22 @@ export const TOPIC_OPERATIONS = {
    * Fails with `unknown_topic` if auto-creation is disabled.
    */
   getOrCreateTopic: operation({
-    handle: async (node: BrokerNode, name: string): Promise<TopicDescription> => {
+    handle: async (node: BrokerNode, name: string, owner?: string): Promise<TopicDescription> => {
       const known = node.topics.get(name);
       if (known !== undefined) return topicDescription(node, known);
       node.assertRunning();
       assertNotInternal(name);
       if (!node.settings.autoCreate) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
-      return topicDescription(node, await node.countErrors(node.topics.getOrCreate(name)));
+      return topicDescription(
+        node,
+        await node.countErrors(node.topics.getOrCreate(name, owner === undefined ? {} : { owner })),
+      );
     },
     acl: (caller, [name], node) =>
       caller.authorize("describe", "topic", name) ??
         (node.topics.get(name) === undefined ? caller.authorizeCreate(name) : null),
     route: "local",
+    withOwner: ([name], owner) => [name, owner],
   }),
 
   /** See `BrokerNode.refreshIfUnknown`. */

@@ -37,7 +37,7 @@ import {
   type TopicPartition,
   type WriteId,
 } from "./types.ts";
-import { metadataOf, NO_BYTES, storedMember } from "./group_members.ts";
+import { memberBytes, metadataOf, NO_BYTES, storedMember } from "./group_members.ts";
 import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
 import { InvalidRecords } from "./invalid_records.ts";
 import { GroupMembership } from "./membership.ts";
@@ -67,6 +67,8 @@ export class ClassicGroup {
   readonly #rebalance: GroupRebalance;
   readonly #membership: GroupMembership;
   #isDeleted = false;
+  /** The size of the assignments, measured once per generation and state, because only a transition changes it. */
+  #assigned = { generation: -1, state: "Empty" as GroupState, bytes: 0 };
 
   constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
     this.groupId = groupId;
@@ -87,6 +89,29 @@ export class ClassicGroup {
 
   get protocolType(): string {
     return this.#rebalance.protocolType ?? "";
+  }
+
+  /** The memory of the members, including their assignments. */
+  get memberBytes(): number {
+    return this.#rebalance.memberTable.bytes + this.assignmentBytes;
+  }
+
+  get assignmentBytes(): number {
+    const { generation, state, memberTable } = this.#rebalance;
+    if (this.#assigned.generation !== generation || this.#assigned.state !== state) {
+      let bytes = 0;
+      for (const { assignment } of memberTable.members.values()) bytes += assignment.length;
+      this.#assigned = { generation, state, bytes };
+    }
+    return this.#assigned.bytes;
+  }
+
+  /** How much a JoinGroup request would add to `memberBytes`. An unchanged member that rejoins adds nothing. */
+  bytesAddedBy({ memberId, instanceId, protocols }: Omit<JoinRequest, "newMemberId">): number {
+    const { memberTable } = this.#rebalance;
+    const member = instanceId === null ? memberTable.members.get(memberId) : memberTable.memberOfInstance(instanceId);
+    if (member !== undefined) return memberBytes(protocols) - memberBytes(member.protocols);
+    return memberBytes(protocols) - (memberTable.pending.has(memberId) ? memberBytes([]) : 0);
   }
 
   /** When `tick` must next be called, on the monotonic clock, or Infinity if no timer is due. */

@@ -9,34 +9,47 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { utf8Bytes } from "../../bytes/utf8.ts";
-import type { InternalFormat } from "../../cluster/internal_batch.ts";
+import { decodeUtf8, encodeUtf8, utf8Bytes } from "../../bytes/utf8.ts";
+import { type InternalFormat, isInvalidRecord } from "../../cluster/internal_batch.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import { CoordinatorRuntime, type CoordinatorRuntimeOptions } from "../runtime/coordinator_runtime.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
 import type { ClassicGroup, GroupTotals } from "./classic_group.ts";
+import { GroupShares } from "./group_shares.ts";
 import { GroupStateMachine, type GroupStateMachineOptions } from "./group_state_machine.ts";
 import { decodeGroupRecord, encodeGroupRecord } from "./group_records.ts";
-import type { GroupRecord } from "./types.ts";
+import type { GroupRecord, OwnedGroupRecord } from "./types.ts";
 
 type CoordinatorOptions = Pick<
   CoordinatorRuntimeOptions<GroupRecord, GroupStateMachine>,
   "topics" | "partitions" | "clock" | "compression" | "onError"
 >;
 
-export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupStateMachineOptions, "isFull">;
+export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupStateMachineOptions, "shares">;
 
-const FORMAT: InternalFormat<GroupRecord> = {
-  encode: (record) => ({ ...encodeGroupRecord(record), headers: [] }),
-  decode: ({ key, value }) => key === null ? { invalidReason: "The record has no key" } : decodeGroupRecord(key, value),
+const OWNER_HEADER = "sentinel.owner";
+
+const FORMAT: InternalFormat<OwnedGroupRecord> = {
+  encode: (record) => ({
+    ...encodeGroupRecord(record),
+    headers: record.chargedTo === undefined ? [] : [{ key: OWNER_HEADER, value: encodeUtf8(record.chargedTo) }],
+  }),
+  decode: ({ key, value, headers }) => {
+    if (key === null) return { invalidReason: "The record has no key" };
+    const record = decodeGroupRecord(key, value);
+    const owner = headers.find((header) => header.key === OWNER_HEADER)?.value ?? null;
+    const chargedTo = owner === null ? null : decodeUtf8(owner);
+    return record === null || isInvalidRecord(record) || chargedTo === null ? record : { ...record, chargedTo };
+  },
 };
 
 export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupStateMachine> {
   #isStopping = false;
 
   constructor(options: GroupCoordinatorOptions) {
+    const shares = new GroupShares(options.clock, options.onError);
     const createStateMachine = (log: InternalLog<GroupRecord>): GroupStateMachine => {
-      const machine = new GroupStateMachine(log, { ...options, isFull: () => this.#isFull() });
+      const machine = new GroupStateMachine(log, { ...options, shares });
       if (this.#isStopping) machine.stop();
       return machine;
     };
@@ -78,11 +91,5 @@ export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupState
     this.#isStopping = true;
     this.cancelLoads();
     for (const machine of this.machines()) machine.stop();
-  }
-
-  #isFull(): boolean {
-    let count = 0;
-    for (const { size } of this.machines()) count += size;
-    return count >= LIMITS.groupsMax;
   }
 }

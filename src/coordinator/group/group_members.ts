@@ -9,6 +9,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { ErrorCode } from "../../base/errors.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { JoinedMember, MemberProtocol, RequestId, StoredMember } from "./types.ts";
 
 /** A member of a group. Only the owning group modifies it. */
@@ -88,6 +89,14 @@ export function restoredMember(stored: StoredMember, protocol: string | null, no
   };
 }
 
+/** The memory of a member with these protocols, without its assignment. */
+export function memberBytes(protocols: readonly MemberProtocol[]): number {
+  return protocols.reduce<number>(
+    (sum, { name, metadata }) => sum + name.length + metadata.length,
+    LIMITS.groupMemberOverheadBytes,
+  );
+}
+
 export const NO_BYTES = new Uint8Array(0);
 
 function areEqual(left: Uint8Array, right: Uint8Array): boolean {
@@ -103,10 +112,16 @@ export class GroupMembers {
   /** The number of members that support each protocol. Maintained incrementally because every join checks it. */
   readonly #supporters = new Map<string, number>();
   #awaitingJoin = 0;
+  #bytes = 0;
   leaderId: string | null = null;
 
   get size(): number {
     return this.members.size;
+  }
+
+  /** The memory of the members and pending member ids, without assignments. */
+  get bytes(): number {
+    return this.#bytes + this.pending.size * LIMITS.groupMemberOverheadBytes;
   }
 
   memberOfInstance(instanceId: string): GroupMember | undefined {
@@ -249,6 +264,7 @@ export class GroupMembers {
   }
 
   #countProtocols(member: GroupMember, step: 1 | -1): void {
+    this.#bytes += step * memberBytes(member.protocols);
     // A member that lists a protocol twice counts once.
     for (const name of new Set(member.protocols.map((protocol) => protocol.name))) {
       const count = (this.#supporters.get(name) ?? 0) + step;

@@ -20,11 +20,26 @@ export interface OffsetTotals {
   readonly groupsByTopic: Map<string, Set<string>>;
 }
 
+/** How many additional offsets the metadata of a committed offset counts as. */
+function metadataWeight(committed: Pick<CommittedOffset, "metadata"> | null): number {
+  return committed === null ? 0 : committed.metadata.length >> 8;
+}
+
+/** How much committing `offset` would add to the `weight` of `offsets`. */
+export function addedWeight(
+  offsets: GroupOffsets | undefined,
+  offset: TopicPartition & { readonly metadata: string },
+): number {
+  const before = offsets?.get(offset.topic, offset.partition) ?? null;
+  return Math.max(0, (before === null ? 1 : 0) + metadataWeight(offset) - metadataWeight(before));
+}
+
 export class GroupOffsets {
   readonly #groupId: string;
   readonly #totals: OffsetTotals;
   readonly #topics = new Map<string, Map<number, Slot>>();
   #count = 0;
+  #weight = 0;
 
   constructor(groupId: string, totals: OffsetTotals) {
     this.#groupId = groupId;
@@ -34,6 +49,11 @@ export class GroupOffsets {
   /** The number of durable offsets. */
   get count(): number {
     return this.#count;
+  }
+
+  /** What the offsets, including in-flight ones, count against `committedOffsetsMax`. */
+  get weight(): number {
+    return this.#weight;
   }
 
   /** Whether there are no committed offsets and no in-flight commits. */
@@ -125,6 +145,7 @@ export class GroupOffsets {
     if (slot === undefined) {
       slot = { committed: null, advancedMs: 0, inFlight: 0 };
       partitions.set(partition, slot);
+      this.#weight += 1;
     }
     return slot;
   }
@@ -132,6 +153,7 @@ export class GroupOffsets {
   #store(slot: Slot, committed: CommittedOffset | null): void {
     const delta = (committed === null ? 0 : 1) - (slot.committed === null ? 0 : 1);
     this.#count += delta;
+    this.#weight += metadataWeight(committed) - metadataWeight(slot.committed);
     this.#totals.committedOffsets += delta;
     // Clients commit the same offset repeatedly, which is not progress.
     if (committed !== null && committed.offset !== slot.committed?.offset) {
@@ -144,6 +166,7 @@ export class GroupOffsets {
     if (slot.committed !== null || slot.inFlight > 0) return;
     const partitions = this.#topics.get(topic)!;
     partitions.delete(partition);
+    this.#weight -= 1;
     if (partitions.size > 0) return;
     this.#topics.delete(topic);
     const groups = this.#totals.groupsByTopic.get(topic)!;

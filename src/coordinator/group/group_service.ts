@@ -14,7 +14,7 @@ import type { LeaderLookup } from "../runtime/coordinator_runtime.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupStateMachine } from "./group_state_machine.ts";
-import type { GroupOffsets } from "./group_offsets.ts";
+import { addedWeight, type GroupOffsets } from "./group_offsets.ts";
 import {
   type CommittedOffset,
   type GroupDescription,
@@ -145,17 +145,21 @@ export class GroupService implements GroupsApi {
     if (preparing !== null) await preparing;
     const machine = this.#coordinator.of(groupId);
     const group = this.#coordinator.get(groupId);
-    const isFull = this.#coordinator.totals.committedOffsets >= LIMITS.committedOffsetsMax;
     const nowMs = this.#options.clock.nowMs();
-    const { retentionMs = -1 } = options;
+    const { retentionMs = -1, owner = null } = options;
+    let weight = 0;
     const outcomes: { topic: string; partition: number; error: ErrorCode | null }[] = [];
     const valid: OffsetToCommit[] = [];
     for (const requested of partitions) {
       const { topic, partition, offset, leaderEpoch, metadata } = requested;
-      const isNew = isFull && group?.offsets.get(topic, partition) == null;
-      const error = typeof machine === "string" ? machine : this.#validateCommit(requested, isNew);
+      const added = addedWeight(group?.offsets, requested);
+      const error = typeof machine === "string" ? machine : this.#validateCommit(requested) ??
+        (added > 0 && machine.checkOffsetCapacity(groupId, owner, weight + added) !== null
+          ? "coordinator_unavailable"
+          : null);
       outcomes.push({ topic, partition, error });
       if (error !== null) continue;
+      weight += added;
       valid.push({
         topic,
         partition,
@@ -178,6 +182,7 @@ export class GroupService implements GroupsApi {
       groupId,
       identity.generation < 0,
       (each, requestId, now) => each.commit({ ...identity, offsets: valid }, requestId, now),
+      owner,
     );
     return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: result.error } : outcome);
   }
@@ -327,12 +332,10 @@ export class GroupService implements GroupsApi {
     });
   }
 
-  /** `exceedsLimit`: the commit would add an offset beyond `committedOffsetsMax`. */
-  #validateCommit({ topic, partition, offset, metadata }: CommitPartition, exceedsLimit: boolean): ErrorCode | null {
+  #validateCommit({ topic, partition, offset, metadata }: CommitPartition): ErrorCode | null {
     if (!this.#hasPartition(topic, partition)) return "unknown_partition";
     // UTF-8 cannot encode a lone surrogate, so the metadata would change at the next load.
     if (!metadata.isWellFormed()) return "invalid_parameter";
-    if (exceedsLimit) return "coordinator_unavailable";
     if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) return "offset_metadata_too_large";
     return Number.isSafeInteger(offset) ? null : "invalid_parameter";
   }

@@ -12,12 +12,14 @@
  */
 import { assert } from "../../base/assert.ts";
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
+import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import { type Cancel, type Clock, timeBoundsOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
 import { ClassicGroup, emptyTotals, type GroupOffset } from "./classic_group.ts";
+import { emptyCharge, type GroupCharge, type GroupShares } from "./group_shares.ts";
 import {
   done,
   type DoneResult,
@@ -31,6 +33,7 @@ import {
   type LeavingMember,
   type MemberIdentity,
   type Now,
+  type OwnedGroupRecord,
   type RequestId,
   syncFailure,
   type SyncRequest,
@@ -46,13 +49,14 @@ export interface GroupStateMachineOptions {
   readonly isTopicDeleted: (offset: GroupOffset) => boolean;
   /** Resolves once the metadata is recent enough for `isTopicDeleted` to be reliable for these topics. */
   readonly confirmDeletedTopics: (topicIds: Iterable<string>) => Promise<void>;
-  /** Whether this node has reached its limit on groups. */
-  readonly isFull: () => boolean;
+  /** Shared by all state machines of the node. */
+  readonly shares: GroupShares;
 }
 
 /** A group with its timer. */
 interface Entry {
   readonly group: ClassicGroup;
+  readonly charge: GroupCharge;
   timer: Cancel | null;
   timerMs: number;
 }
@@ -98,12 +102,19 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   join(groupId: string, request: Omit<JoinRequest, "newMemberId">): Promise<JoinResult> {
-    const { memberId, instanceId, clientId } = request;
+    const { memberId, instanceId, clientId, owner = null } = request;
     const fail = (error: ErrorCode): JoinResult => joinFailure(error, memberId);
     if (this.#isStopping) return Promise.resolve(fail("not_coordinator"));
     // Only a new member creates a group. If the member has an id and the group is missing, the group was deleted.
-    const entry = memberId === "" ? this.#getOrCreate(groupId) : this.#entries.get(groupId) ?? "unknown_member";
+    const entry = memberId === "" ? this.#getOrCreate(groupId, owner) : this.#entries.get(groupId) ?? "unknown_member";
     if (typeof entry === "string") return Promise.resolve(fail(entry));
+    const { shares } = this.#options;
+    shares.adopt(entry.charge, entry.group, owner);
+    if (shares.check("memberBytes", entry.charge.owner, entry.group.bytesAddedBy(request)) !== null) {
+      // Removes the group if it was just created.
+      this.#processEffects(entry);
+      return Promise.resolve(fail("coordinator_unavailable"));
+    }
     const newMemberId = memberId === ""
       ? generateMemberId(instanceId ?? clientId, (into) => this.#options.random.fill(into))
       : memberId;
@@ -119,6 +130,11 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     if (error !== null) return Promise.resolve(syncFailure(error));
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return Promise.resolve(syncFailure("unknown_member"));
+    let addedBytes = -entry.group.assignmentBytes;
+    for (const { length } of request.assignments.values()) addedBytes += length;
+    if (this.#options.shares.check("memberBytes", entry.charge.owner, addedBytes) !== null) {
+      return Promise.resolve(syncFailure("coordinator_unavailable"));
+    }
     const assignments = new Map([...request.assignments].map(([memberId, bytes]) => [memberId, bytes.slice()]));
     return this.#submit(
       entry,
@@ -143,15 +159,25 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     return outcomes;
   }
 
-  /** Runs `operation` on the group. Creates a missing group if `createIfMissing` is set. */
+  /** Returns null if the group may add offsets of this weight. `owner` applies if the group has no owner yet. */
+  checkOffsetCapacity(groupId: string, owner: Owner, weight: number): SentinelError | null {
+    return this.#options.shares.check("offsets", this.#entries.get(groupId)?.charge.owner ?? owner, weight);
+  }
+
+  /**
+   * Runs `operation` on the group. Creates a missing group if `createIfMissing` is set. A group without an owner is given
+   * to `owner`.
+   */
   change(
     groupId: string,
     createIfMissing: boolean,
     operation: (group: ClassicGroup, requestId: RequestId, now: Now) => void,
+    owner: Owner = null,
   ): Promise<DoneResult> {
     if (this.#isUnloaded) return Promise.resolve(done("not_coordinator"));
-    const entry = createIfMissing ? this.#getOrCreate(groupId) : this.#entries.get(groupId) ?? "unknown_group";
+    const entry = createIfMissing ? this.#getOrCreate(groupId, owner) : this.#entries.get(groupId) ?? "unknown_group";
     if (typeof entry === "string") return Promise.resolve(done(entry));
+    this.#options.shares.adopt(entry.charge, entry.group, owner);
     return this.#submit(entry, done, (requestId, now) => operation(entry.group, requestId, now));
   }
 
@@ -183,8 +209,11 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
 
   // -- Lifecycle ----------------------------------------------------------------------------------------------------
 
-  restore(record: GroupRecord): void {
+  restore(record: OwnedGroupRecord): void {
     this.#loadedGroup(record.group).restore(record, this.now);
+    // Nothing is charged before `onLoaded`. The tombstone of a group means that a later one may have another owner.
+    const { charge } = this.#entries.get(record.group)!;
+    charge.owner = record.type === "group" && record.value === null ? null : record.chargedTo ?? charge.owner;
   }
 
   restoreInvalid(tombstone: GroupRecord): string {
@@ -224,7 +253,10 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   /** An in-flight append may or may not be committed. The next coordinator finds out when it replays the log. */
   onUnloaded(): void {
     this.#isUnloaded = true;
-    for (const { timer } of this.#entries.values()) timer?.();
+    for (const { timer, charge } of this.#entries.values()) {
+      timer?.();
+      this.#options.shares.update(charge, null);
+    }
     this.#entries.clear();
     const waiting = [...this.#pendingRequests.values()];
     this.#pendingRequests.clear();
@@ -235,7 +267,12 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   #createEntry(groupId: string): Entry {
-    return { group: new ClassicGroup(groupId, this.#options.settings, this.totals), timer: null, timerMs: Infinity };
+    return {
+      group: new ClassicGroup(groupId, this.#options.settings, this.totals),
+      charge: emptyCharge(),
+      timer: null,
+      timerMs: Infinity,
+    };
   }
 
   /** Stored groups are loaded even if they exceed the limit on groups. */
@@ -245,10 +282,10 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     return entry.group;
   }
 
-  #getOrCreate(groupId: string): Entry | ErrorCode {
+  #getOrCreate(groupId: string, owner: Owner): Entry | ErrorCode {
     const known = this.#entries.get(groupId);
     if (known !== undefined) return known;
-    if (this.#options.isFull()) return "coordinator_unavailable";
+    if (this.#options.shares.check("groups", owner, 1) !== null) return "coordinator_unavailable";
     const entry = this.#createEntry(groupId);
     this.#entries.set(groupId, entry);
     return entry;
@@ -277,8 +314,9 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     while (group.deadlineMs <= now.monotonicMs) group.tick(now);
     for (const effect of group.drainEffects()) {
       if (effect.kind === "reply") this.#reply(effect.requestId, effect.result);
-      else this.#append(entry, effect.write, effect.records);
+      else this.#append(entry, effect.write, withOwner(effect.records, entry.charge.owner));
     }
+    this.#options.shares.update(entry.charge, group.isRemovable || this.#isUnloaded ? null : group);
     if (group.isRemovable) {
       if (this.#entries.get(group.groupId) === entry) this.#entries.delete(group.groupId);
       entry.timer?.();
@@ -315,6 +353,12 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       this.#processEffects(entry);
     });
   }
+}
+
+function withOwner(records: readonly GroupRecord[], chargedTo: Owner): readonly OwnedGroupRecord[] {
+  return chargedTo === null
+    ? records
+    : records.map((record) => record.value === null ? record : { ...record, chargedTo });
 }
 
 function validateAssignments({ assignments }: SyncRequest): ErrorCode | null {

@@ -31,6 +31,8 @@ export interface CommitPartition extends TopicPartition {
 }
 
 export interface CommitOptions {
+  /** Set by the dispatcher. Owns the group if it has no owner yet. See `GroupShares`. */
+  readonly owner?: string;
   /** Overrides the offset retention for these offsets (OffsetCommit v2–4). −1 uses the default. */
   readonly retentionMs?: number;
 }

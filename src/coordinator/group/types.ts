@@ -38,6 +38,8 @@ export interface MemberProtocol {
 }
 
 export interface JoinRequest {
+  /** Set by the dispatcher. Owns the group if it has no owner yet. See `GroupShares`. */
+  readonly owner?: string;
   /** "" for a member that has no id yet. */
   readonly memberId: string;
   /** The id to give a new member. The caller generates it, so that the state machine stays deterministic. */
@@ -176,6 +178,9 @@ export type GroupRecord =
     readonly value: CommittedOffset | null;
   }
   | LeaseRecord;
+
+/** A record with the owner of its group, if that has one. */
+export type OwnedGroupRecord = GroupRecord & { readonly chargedTo?: string };
 
 /** An output of the state machine. The caller must execute effects in order. */
 export type GroupEffect =

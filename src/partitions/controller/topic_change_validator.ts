@@ -1,5 +1,6 @@
 /** Validates topic requests and computes the resulting entries. All methods are synchronous and change no state. */
 import { SentinelError } from "../../base/errors.ts";
+import type { Owner } from "../../base/fair_share.ts";
 import { type NodeId, type PartitionId, partitionName, randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
@@ -69,16 +70,25 @@ export class TopicChangeValidator {
     const nodes = this.#options.member?.nodes.length ?? 1;
     const replicas = replicationFactor(name, requested, nodes, topicSettings(stored.config, configDefaults));
     const partitions = options.assignment?.length ?? options.partitions ?? this.#options.partitionsDefault;
-    this.#assertPartitionCount(partitions, partitions);
-    if (this.#table.size + this.pending.topics >= LIMITS.topicsMax) {
-      throw new SentinelError("overloaded", `The limit of ${LIMITS.topicsMax} topics has been reached`);
-    }
+    const owner = options.owner ?? null;
+    this.#assertPartitionCount(partitions, partitions, owner);
+    const { topicShare } = this.#table;
+    if (this.pending.topics >= topicShare.available(owner)) throw topicShare.error(owner, "Delete unused topics");
     const topicId = randomUuid((into) => this.#options.random.fill(into));
     const assignment = this.#options.member === null ? null : options.assignment ?? this.#place(partitions, replicas);
     const growth = assignment !== null && requested === -1 && nodes < REPLICAS_DEFAULT
       ? { growsTo: REPLICAS_DEFAULT }
       : {};
-    return { name, topicId, partitions, ...stored, assignment, moves: new Map(), ...growth };
+    return {
+      name,
+      topicId,
+      partitions,
+      ...stored,
+      assignment,
+      moves: new Map(),
+      ...growth,
+      ...(owner === null ? {} : { owner }),
+    };
   }
 
   /** Like `validateCreate`, but returns the client-facing description. */
@@ -107,7 +117,7 @@ export class TopicChangeValidator {
         `The topic ${name} currently has ${entry.partitions} partition(s); ${partitions} would not be an increase.`,
       );
     }
-    this.#assertPartitionCount(partitions, partitions - entry.partitions);
+    this.#assertPartitionCount(partitions, partitions - entry.partitions, entry.owner ?? null);
     const stored = withRemoteStorage(
       name,
       entry.config,
@@ -189,15 +199,16 @@ export class TopicChangeValidator {
     return placeReplicas(partitions, replicas, loads);
   }
 
-  #assertPartitionCount(partitions: number, added: number): void {
+  #assertPartitionCount(partitions: number, added: number, owner: Owner): void {
     if (!Number.isInteger(partitions) || partitions < 1 || partitions > LIMITS.topicPartitionsMax) {
       const detail =
         `Invalid partition count ${partitions}: a topic can have 1 to ${LIMITS.topicPartitionsMax} partitions`;
       throw new SentinelError("invalid_partitions", detail);
     }
-    if (this.#table.partitionCount + this.pending.partitions + added > LIMITS.brokerPartitionsMax) {
-      const detail = `Adding ${added} partitions would exceed the broker's limit of ${LIMITS.brokerPartitionsMax}`;
-      throw new SentinelError("invalid_partitions", detail);
+    const { partitionShare } = this.#table;
+    if (added > 0 && this.pending.partitions + added > partitionShare.available(owner)) {
+      const { message } = partitionShare.error(owner, "Delete unused topics");
+      throw new SentinelError("invalid_partitions", `Cannot add ${added} partitions. ${message}`);
     }
   }
 }

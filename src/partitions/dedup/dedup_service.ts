@@ -220,8 +220,7 @@ function assertPartitionCount({ entry }: Topic, partitionCount: number | null): 
 }
 
 function inEpoch(options: ProduceOptions, leaderEpoch: Epoch, plan: AppendPlan): ProduceOptions {
-  const { acks, expectedOffset, flushes = false } = options;
-  return expectedOffset === undefined || plan.isResumed
-    ? { acks, flushes, leaderEpoch }
-    : { acks, flushes, leaderEpoch, expectedOffset };
+  const { acks, expectedOffset, flushes = false, owner } = options;
+  const common = owner === undefined ? { acks, flushes, leaderEpoch } : { acks, flushes, leaderEpoch, owner };
+  return expectedOffset === undefined || plan.isResumed ? common : { ...common, expectedOffset };
 }

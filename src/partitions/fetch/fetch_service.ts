@@ -4,6 +4,7 @@
  * the wait are read once to count them (`AccumulatedBytes`), and everything is read again for the response.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { FairShare } from "../../base/fair_share.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
@@ -33,9 +34,18 @@ export interface FetchServiceOptions {
   readonly latency: LatencyHistogram;
 }
 
+/** The fetches that are waiting for data. */
+interface Waits {
+  readonly fetches: Set<DelayedFetch>;
+  readonly share: FairShare;
+}
+
 export class FetchService {
   readonly #options: FetchServiceOptions;
-  readonly #waiting = new Set<DelayedFetch>();
+  readonly #waiting: Waits = {
+    fetches: new Set(),
+    share: new FairShare(LIMITS.fetchWaitsMax, "fetches waiting for data"),
+  };
   #isStopping = false;
 
   constructor(options: FetchServiceOptions) {
@@ -49,13 +59,13 @@ export class FetchService {
 
   /** Called when a topic gains partitions. Completes the delayed fetches that read all partitions of that topic. */
   onPartitionsAdded(): void {
-    for (const fetch of this.#waiting) fetch.wakeIfOutgrown();
+    for (const fetch of this.#waiting.fetches) fetch.wakeIfOutgrown();
   }
 
   /** Completes all delayed fetches with the available data. Later fetches do not wait. */
   stop(): void {
     this.#isStopping = true;
-    for (const fetch of [...this.#waiting]) fetch.finish();
+    for (const fetch of [...this.#waiting.fetches]) fetch.finish();
   }
 }
 
@@ -90,7 +100,7 @@ class DelayedFetch {
   readonly #request: FetchRequest;
   readonly #options: FetchServiceOptions;
   /** Null during shutdown, when no fetch may wait. */
-  readonly #waiting: Set<DelayedFetch> | null;
+  readonly #waiting: Waits | null;
   readonly #targets: readonly Target[];
   #wake: (() => void) | null = null;
   /** The pending memory reservation, while the fetch waits for one. */
@@ -98,7 +108,7 @@ class DelayedFetch {
   #isFinished = false;
   #hasAdvanced = false;
 
-  constructor(request: FetchRequest, options: FetchServiceOptions, waiting: Set<DelayedFetch> | null) {
+  constructor(request: FetchRequest, options: FetchServiceOptions, waiting: Waits | null) {
     this.#request = request;
     this.#options = options;
     this.#waiting = waiting;
@@ -121,12 +131,9 @@ class DelayedFetch {
     if (this.#isEnough(response) || this.#request.waitMs <= 0 || this.#waiting === null || this.#isFinished) {
       return this.#recordMetrics(response);
     }
-    if (this.#waiting.size >= LIMITS.fetchWaitsMax) {
-      throw new SentinelError(
-        "overloaded",
-        `Too many fetches are waiting for data: the limit of ${LIMITS.fetchWaitsMax} has been reached`,
-      );
-    }
+    const { fetches, share } = this.#waiting;
+    const owner = this.#request.owner ?? null;
+    if (!share.tryAdd(owner)) throw share.error(owner, "Use fewer consumers, or retry later");
     const onAdvance = (): void => {
       this.#hasAdvanced = true;
       this.#wake?.();
@@ -135,13 +142,14 @@ class DelayedFetch {
       replica?.onAdvance.add(onAdvance);
       replica?.onRole.add(onAdvance);
     }
-    this.#waiting.add(this);
+    fetches.add(this);
     const cancelTimer: Cancel = this.#options.clock.after(this.#request.waitMs, () => this.finish());
     try {
       response = await this.#readWhenEnough(response);
     } finally {
       cancelTimer();
-      this.#waiting.delete(this);
+      fetches.delete(this);
+      share.release(owner);
       for (const { replica } of this.#targets) {
         replica?.onAdvance.delete(onAdvance);
         replica?.onRole.delete(onAdvance);

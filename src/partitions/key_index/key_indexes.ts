@@ -22,6 +22,7 @@
  */
 import { unreachable } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { FairShare } from "../../base/fair_share.ts";
 import { type NodeId, parseUuid, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
@@ -71,6 +72,7 @@ export class KeyIndexes implements KeysApi {
   /** Indexes that are being removed; a new index of the same partition waits for the removal. */
   readonly #removals = new Map<string, Promise<void>>();
   readonly #lookups = new Set<KeyLookupTask>();
+  readonly #lookupShare = new FairShare(LIMITS.keyLookupWaitsMax, "key lookups in flight");
   #stopped: SentinelError | null = null;
 
   constructor(platform: Pick<Platform, "clock" | "compression">, options: KeyIndexesOptions) {
@@ -152,19 +154,20 @@ export class KeyIndexes implements KeysApi {
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   async #lookUp(request: KeyLookupRequest): Promise<KeyLookup> {
-    const { key, waitMs, onWait } = request;
+    const { key, waitMs, onWait, owner = null } = request;
     if (this.#stopped !== null) throw this.#stopped;
     const topic = this.#compactedTopic(request.topic);
     const partition = this.partitionOf(request);
     const replica = replicaOf(topic, partition);
     assertLeads(replica);
-    if (this.#lookups.size >= LIMITS.keyLookupWaitsMax) {
-      const detail = `Too many key lookups in flight: the limit of ${LIMITS.keyLookupWaitsMax} has been reached`;
+    if (this.#lookupShare.available(owner) === 0) {
+      const detail = this.#lookupShare.error(owner, "Retry later").message;
       throw new SentinelError("overloaded", detail, { details: { limit: LIMITS.keyLookupWaitsMax } });
     }
     const index = this.#indexOf(topic, replica);
     const task = new KeyLookupTask({ ...this.#platform, index, key, waitMs, reads: this.#reads });
     this.#lookups.add(task);
+    this.#lookupShare.add(owner);
     try {
       if (task.isWaiting && waitMs > 0) onWait?.(() => task.cancel());
       const found = await task.run();
@@ -175,6 +178,7 @@ export class KeyIndexes implements KeysApi {
       return { topicId: topic.entry.topicId, partition, ...found };
     } finally {
       this.#lookups.delete(task);
+      this.#lookupShare.release(owner);
     }
   }
 

@@ -4,6 +4,8 @@ import type { StoredRecord } from "../../records/record.ts";
 
 /** A request for the latest committed record with a key. */
 export interface KeyLookupRequest {
+  /** Set by the dispatcher. Owns the lookup while it is in flight. See `FairShare`. */
+  readonly owner?: string;
   readonly topic: string;
   readonly key: Uint8Array;
   /** Defaults to the partition that the partitioner assigns to the key. */

@@ -1,3 +1,4 @@
+import { FairShare, type Owner } from "../../base/fair_share.ts";
 import type { PartitionId, ProducerId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -12,7 +13,8 @@ import type { ProduceAck, ProduceOptions } from "../types.ts";
 export class FirstSequenceGuard {
   readonly #clock: Clock;
   /** The arrival time of each unacknowledged first batch, oldest first. */
-  readonly #unacknowledged = new Map<string, number>();
+  readonly #unacknowledged = new Map<string, { readonly arrivedMs: number; readonly owner: Owner }>();
+  readonly #share = new FairShare(LIMITS.produceWaitsMax, "unacknowledged first batches");
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -30,15 +32,24 @@ export class FirstSequenceGuard {
   ): Promise<ProduceAck> {
     if (baseSequence < 0 || (baseSequence > 0 && this.#unacknowledged.size === 0)) return append(options);
     const [key, nowMs] = [`${producerId} ${partition} ${topic}`, this.#clock.monotonicMs()];
-    for (const [oldest, arrivedMs] of this.#unacknowledged) {
+    for (const [oldest, { arrivedMs }] of this.#unacknowledged) {
       if (this.#unacknowledged.size < LIMITS.produceWaitsMax && nowMs - arrivedMs < LIMITS.produceTimeoutMsMax) break;
-      this.#unacknowledged.delete(oldest);
+      this.#forget(oldest);
     }
     if (baseSequence > 0) return append(this.#unacknowledged.has(key) ? { ...options, followsFirst: true } : options);
-    this.#unacknowledged.delete(key);
-    this.#unacknowledged.set(key, nowMs);
+    this.#forget(key);
+    // An owner above its share loses the protection for its own producers, and cannot evict those of others.
+    const owner = options.owner ?? null;
+    if (this.#share.tryAdd(owner)) this.#unacknowledged.set(key, { arrivedMs: nowMs, owner });
     const acknowledged = append(options);
-    acknowledged.then(() => this.#unacknowledged.delete(key), () => {});
+    acknowledged.then(() => this.#forget(key), () => {});
     return acknowledged;
+  }
+
+  #forget(key: string): void {
+    const entry = this.#unacknowledged.get(key);
+    if (entry === undefined) return;
+    this.#unacknowledged.delete(key);
+    this.#share.release(entry.owner);
   }
 }

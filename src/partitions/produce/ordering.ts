@@ -1,4 +1,4 @@
-import { SentinelError } from "../../base/errors.ts";
+import { FairShare, type Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { Mutex, Semaphore } from "../../base/async.ts";
 import type { Topic, TopicRegistry } from "../topic_registry.ts";
@@ -19,18 +19,18 @@ export class TopicCreationQueue {
 
   /**
    * Calls `start` with the topic, synchronously if the topic exists and its queue is empty. The next request proceeds
-   * when `start` returns, without waiting for its promise.
+   * when `start` returns, without waiting for its promise. A topic that has to be created belongs to `owner`.
    */
-  run<Result>(name: string, start: (topic: Topic) => Promise<Result>): Promise<Result> {
+  run<Result>(name: string, start: (topic: Topic) => Promise<Result>, owner?: string): Promise<Result> {
     const topic = this.#waiting.has(name) ? undefined : this.#topics.get(name);
-    return topic === undefined ? this.#enqueue(name, start) : start(topic);
+    return topic === undefined ? this.#enqueue(name, start, owner) : start(topic);
   }
 
-  async #enqueue<Result>(name: string, start: (topic: Topic) => Promise<Result>): Promise<Result> {
+  async #enqueue<Result>(name: string, start: (topic: Topic) => Promise<Result>, owner?: string): Promise<Result> {
     this.#waiting.set(name, (this.#waiting.get(name) ?? 0) + 1);
     let started: Promise<Result>;
     try {
-      started = start(await this.#topics.getOrCreateQueued(name));
+      started = start(await this.#topics.getOrCreateQueued(name, owner === undefined ? {} : { owner }));
     } finally {
       const remaining = this.#waiting.get(name)! - 1;
       if (remaining === 0) this.#waiting.delete(name);
@@ -55,34 +55,31 @@ interface PartitionQueue {
 export class ConversionQueue {
   readonly #queues = new Map<string, PartitionQueue>();
   readonly #slots = new Semaphore(LIMITS.produceConversionsMax);
-  #count = 0;
+  readonly #waits = new FairShare(LIMITS.produceWaitsMax, "produce requests waiting for compression or decompression");
 
   /** Whether batches of this partition are being prepared: new batches must queue behind them. */
   isBusy(partition: string): boolean {
-    return this.#count > 0 && this.#queues.has(partition);
+    return this.#waits.used > 0 && this.#queues.has(partition);
   }
 
   /**
    * Runs `start` after the partition's earlier conversions. The next one proceeds when `start` resolves, without
    * waiting for `started`.
    */
-  async run<Result>(partition: string, start: () => Promise<{ readonly started: Promise<Result> }>): Promise<Result> {
-    if (this.#count >= LIMITS.produceWaitsMax) {
-      throw new SentinelError(
-        "overloaded",
-        "Too many produce requests are waiting for compression or decompression: the limit is " +
-          `${LIMITS.produceWaitsMax}`,
-      );
-    }
+  async run<Result>(
+    partition: string,
+    start: () => Promise<{ readonly started: Promise<Result> }>,
+    owner: Owner = null,
+  ): Promise<Result> {
+    if (!this.#waits.tryAdd(owner)) throw this.#waits.error(owner, "Retry later");
     let queue = this.#queues.get(partition);
     if (queue === undefined) this.#queues.set(partition, queue = { mutex: new Mutex(), count: 0 });
-    this.#count += 1;
     queue.count += 1;
     try {
       const { started } = await queue.mutex.run(() => this.#slots.run(start));
       return await started;
     } finally {
-      this.#count -= 1;
+      this.#waits.release(owner);
       queue.count -= 1;
       if (queue.count === 0) this.#queues.delete(partition);
     }

@@ -1,4 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
+import { FairShare, type Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ProducerRecord } from "../types.ts";
 
@@ -10,23 +11,28 @@ const SMALL_REQUEST_OBJECTS_MAX = 1_000;
  * A byte budget cannot limit them, because two bytes of a request can become hundreds of bytes in memory.
  */
 export class PendingRecords {
-  #objects = 0;
+  readonly #objects = new FairShare(LIMITS.brokerPendingObjectsMax, "records and headers waiting to be stored");
 
   /** Calls `produce` synchronously, or fails with `overloaded`. A request is always accepted if no other is pending. */
-  async hold<Result>(records: readonly ProducerRecord[], produce: () => Promise<Result>): Promise<Result> {
+  async hold<Result>(
+    records: readonly ProducerRecord[],
+    produce: () => Promise<Result>,
+    owner: Owner = null,
+  ): Promise<Result> {
     let objects = records.length;
     for (const { record } of records) objects += record.headers.length;
     const objectsMax = LIMITS.brokerPendingObjectsMax * (objects <= SMALL_REQUEST_OBJECTS_MAX ? 1 : 0.75);
-    if (this.#objects > 0 && this.#objects + objects > objectsMax) {
-      const detail =
-        `Too many records and headers are waiting to be stored: ${this.#objects}; the limit is ${objectsMax}`;
+    const held = this.#objects;
+    if (held.used > 0 && held.used + objects > objectsMax) {
+      const detail = `Too many records and headers are waiting to be stored: ${held.used}; the limit is ${objectsMax}`;
       throw new SentinelError("overloaded", detail);
     }
-    this.#objects += objects;
+    if (held.usedBy(owner) > 0 && objects > held.available(owner)) throw held.error(owner, "Retry later");
+    held.add(owner, objects);
     try {
       return await produce();
     } finally {
-      this.#objects -= objects;
+      held.release(owner, objects);
     }
   }
 }

@@ -3,6 +3,7 @@
  * replicas.
  */
 import { SentinelError } from "../../base/errors.ts";
+import { FairShare, type Owner } from "../../base/fair_share.ts";
 import { type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
@@ -65,7 +66,7 @@ export class ProduceService {
   readonly #creationQueue: TopicCreationQueue;
   readonly #conversionQueue = new ConversionQueue();
   /** Bytes that have been appended but not yet acknowledged. */
-  #pendingBytes = 0;
+  readonly #pendingBytes = new FairShare(LIMITS.brokerPendingBytesMax, "bytes waiting to be stored");
 
   constructor(options: ProducerOptions) {
     this.#options = options;
@@ -104,6 +105,7 @@ export class ProduceService {
             this.appendToPartition(topic, partitionRecords, batches, options)
           ),
         ),
+      options.owner,
     );
     for (const outcome of outcomes) if (!outcome.ok && isOffsetMismatch(outcome.error)) throw outcome.error;
     return outcomes;
@@ -132,9 +134,9 @@ export class ProduceService {
   }
 
   /** Auto-creates the missing topic. Fails like `assertMayCreateFor`. */
-  async createFor(name: string, records: readonly ProducerRecord[]): Promise<Topic> {
+  async createFor(name: string, records: readonly ProducerRecord[], owner?: string): Promise<Topic> {
     this.assertMayCreateFor(name, records);
-    return await this.#options.topics.getOrCreate(name);
+    return await this.#options.topics.getOrCreate(name, owner === undefined ? {} : { owner });
   }
 
   /**
@@ -200,8 +202,8 @@ export class ProduceService {
         const decompressed = mustDecompress ? await decompressProduced(batch, compression) : null;
         if (decompressed !== null && !isChecked) await validator.checkManyRecords(decompressed, clock);
         return { started: append(await convertedBatch(batch, decompressed, settings, compression), topic) };
-      });
-    });
+      }, options.owner);
+    }, options.owner);
   }
 
   /** The settings that a missing topic would be created with, or `unknown_topic`. */
@@ -265,7 +267,7 @@ export class ProduceService {
         const stored: RecordBatch[] = [];
         for (const batch of batches) stored.push(await convertedBatch(batch, null, topic.settings, compression));
         return { started: append(stored) };
-      });
+      }, options.owner);
       return { ok: true, ack, indexes: partitionRecords.indexes };
     } catch (error) {
       return { ok: false, partition: partitionRecords.partition, error, indexes: partitionRecords.indexes };
@@ -299,16 +301,7 @@ export class ProduceService {
     copies: number,
   ): Promise<ProduceAck> {
     const bytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, 0);
-    const heldBytes = copies * bytes;
-    const bytesMax = LIMITS.brokerPendingBytesMax * (bytes <= LIMITS.smallRequestBytesMax ? 1 : 0.75);
-    if (this.#pendingBytes > 0 && this.#pendingBytes + heldBytes > bytesMax) {
-      throw new SentinelError(
-        "overloaded",
-        `Too many bytes are waiting to be stored: ${this.#pendingBytes}; the limit is ${bytesMax}`,
-      );
-    }
-    this.#pendingBytes += heldBytes;
-    const release = (): void => void (this.#pendingBytes -= heldBytes);
+    const release = this.#holdPending(bytes, copies * bytes, options.owner ?? null);
     let isQueued = false;
     try {
       const { clock, stageLatencies } = this.#options;
@@ -354,6 +347,19 @@ export class ProduceService {
     } finally {
       if (!isQueued) release();
     }
+  }
+
+  /** Charges `heldBytes` for batches of `bytes`, and returns the function that releases them. Throws `overloaded`. */
+  #holdPending(bytes: number, heldBytes: number, owner: Owner): () => void {
+    const pending = this.#pendingBytes;
+    const bytesMax = pending.capacity * (bytes <= LIMITS.smallRequestBytesMax ? 1 : 0.75);
+    if (pending.used > 0 && pending.used + heldBytes > bytesMax) {
+      const detail = `Too many bytes are waiting to be stored: ${pending.used}; the limit is ${bytesMax}`;
+      throw new SentinelError("overloaded", detail);
+    }
+    if (pending.usedBy(owner) > 0 && heldBytes > pending.available(owner)) throw pending.error(owner, "Retry later");
+    pending.add(owner, heldBytes);
+    return () => pending.release(owner, heldBytes);
   }
 
   /** Returns the durability that an acknowledgment guarantees. */
@@ -420,11 +426,12 @@ function unknownPartitions(name: string, records: readonly ProducerRecord[], par
 function appendBatches(
   replica: Replica,
   batches: readonly RecordBatch[],
-  { leaderEpoch }: ProduceOptions,
+  options: ProduceOptions,
 ): ReplicaAppend {
+  const { leaderEpoch } = options;
   if (leaderEpoch !== undefined) return replica.append(batches, { epoch: leaderEpoch });
-  if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches);
-  const { first, acknowledged } = replica.append([batches[0]!]);
+  if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches, options);
+  const { first, acknowledged } = replica.append([batches[0]!], options);
   const all = [acknowledged];
   try {
     for (const batch of batches.slice(1)) all.push(replica.append([batch]).acknowledged);
