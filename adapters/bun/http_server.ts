@@ -9,14 +9,15 @@
  * - It closes a connection that pipelines requests.
  * - It reports requests but not connections, so `connectionsMax` limits requests here.
  *
- * This file adds the size and time limits for bodies and the timeout for stalled clients. TLS connections are served by
- * `node/http_server.ts`.
+ * This file adds the size and time limits for bodies and the timeout for stalled clients. Listeners that need access to
+ * their connections are served by `node/http_server.ts`.
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { HttpListener, HttpServer, HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
 import { bodyTooLarge, bodyTooSlow } from "../node/body_limits.ts";
 import { TimeoutQueue } from "../node/timeout_queue.ts";
 import { formatAddress } from "../../src/base/address.ts";
+import { isLoopbackHost } from "../../src/server/listener_validation.ts";
 import { platformError } from "../node/errors.ts";
 import { bunClock } from "./clock.ts";
 import { DEFERRED_BYTES_MAX, endOfTick } from "./end_of_tick.ts";
@@ -229,8 +230,10 @@ function withStallTimeout(
 
 export const bunHttpServer: HttpServer = {
   async listen(address, handler, options): Promise<HttpListener> {
-    if (options.identity !== undefined) {
-      // `Bun.serve` can neither reload a certificate nor expose a request's client certificate (Bun 1.4.5).
+    // `Bun.serve` cannot reload a certificate, expose a request's client certificate, or count and evict connections
+    // (Bun 1.4.5). Only local processes reach a loopback listener, so it keeps the faster server without the pool.
+    const needsPool = options.unauthenticatedConnectionsMax !== undefined && !isLoopbackHost(address.host);
+    if (options.identity !== undefined || needsPool) {
       const { createHttpServer } = await import("../node/http_server.ts");
       return await createHttpServer(bunClock).listen(address, handler, options);
     }

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
+import type { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
 import type { TimeoutQueue } from "./timeout_queue.ts";
 import type { HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
@@ -33,6 +34,8 @@ export interface ConnectionHost {
   /** Timeouts for the headers of a connection's first request, and of each later request. */
   readonly headDeadlines: TimeoutQueue;
   readonly idleDeadlines: TimeoutQueue;
+  /** Null if clients need no credentials. */
+  readonly unauthenticated: UnauthenticatedPool | null;
   readonly handler: Handler;
   readonly options: HttpServerOptions;
   isStopping(): boolean;
@@ -50,6 +53,7 @@ export class HttpConnection {
   readonly #host: ConnectionHost;
   readonly #peer: string;
   readonly #tls: TlsPeer | null;
+  readonly #leavePool: () => void;
   /** Pipelined requests waiting for the in-flight request to complete. */
   readonly #waiting: Exchange[] = [];
   #inFlight: Exchange | null = null;
@@ -64,6 +68,7 @@ export class HttpConnection {
     this.#tls = tls;
     this.#host = host;
     this.#peer = formatAddress({ host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 });
+    this.#leavePool = host.unauthenticated?.add(this.#peer, () => socket.destroy()) ?? (() => {});
     socket.on("error", () => {});
     socket.once("close", () => this.#onClose());
     if (tls === null) return;
@@ -199,6 +204,7 @@ export class HttpConnection {
         peer: this.#peer,
         tls: this.#tls,
         keepOpen: () => this.#keepOpen(),
+        onAuthenticated: this.#leavePool,
         readBody: (onBytes) => readBody(incoming, { deadlines, bodyBytesMax, bodyMsMax }, onBytes),
       });
     } catch {
@@ -228,6 +234,7 @@ export class HttpConnection {
   /** Aborts the work for this connection. */
   #onClose(): void {
     const reason = disconnected();
+    this.#leavePool();
     this.#cancelHeadTimeout();
     this.#abort?.abort(reason);
     this.#stream?.cancel(reason).catch(() => {});

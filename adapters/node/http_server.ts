@@ -5,6 +5,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 import { TimeoutQueue } from "./timeout_queue.ts";
 import type { HttpListener, HttpServer, HttpServerOptions } from "../../src/platform/http_server.ts";
@@ -105,8 +106,10 @@ function serve(server: Server, { listener, peers, clock, handler, options }: Ser
   let openRequests = 0;
   let isStopping = false;
   let onDrained: (() => void) | null = null;
+  const { unauthenticatedConnectionsMax: poolSize } = options;
   const shared = {
     clock,
+    unauthenticated: poolSize === undefined ? null : new UnauthenticatedPool(poolSize),
     bodyDeadlines: new TimeoutQueue(clock, options.bodyMsMax),
     headDeadlines: new TimeoutQueue(clock, options.headerMsMax),
     idleDeadlines: new TimeoutQueue(clock, options.idleMsMax),

@@ -12,6 +12,7 @@ import * as tls from "node:tls";
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
 import type { Address, Listener } from "../../src/platform/network.ts";
 import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
@@ -41,20 +42,24 @@ function contextOf(identity: ServerIdentity): NodeServerIdentity["context"] {
   return identity.context;
 }
 
-/** Connections with a pending handshake, oldest first, keyed by peer address. */
+/** Connections with a pending handshake, keyed by peer address. */
 class Handshakes {
   readonly #sockets = new Map<string, { readonly socket: net.Socket; readonly cancel: () => void }>();
   readonly #deadlines: TimeoutQueue;
-  readonly #countMax: number;
+  readonly #pool: UnauthenticatedPool;
 
   constructor(limits: TlsListenerLimits) {
     this.#deadlines = new TimeoutQueue(systemClock, limits.tlsHandshakeMsMax);
-    this.#countMax = limits.tlsHandshakesMax;
+    this.#pool = new UnauthenticatedPool(limits.tlsHandshakesMax);
   }
 
   begin(peer: string, socket: net.Socket): void {
-    if (this.#sockets.size >= this.#countMax) this.#sockets.values().next().value?.socket.destroy();
-    const cancel = this.#deadlines.start(() => socket.destroy());
+    const leavePool = this.#pool.add(peer, () => socket.destroy());
+    const cancelDeadline = this.#deadlines.start(() => socket.destroy());
+    const cancel = (): void => {
+      leavePool();
+      cancelDeadline();
+    };
     this.#sockets.set(peer, { socket, cancel });
   }
 

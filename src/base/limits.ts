@@ -57,6 +57,11 @@ export const LIMITS = {
   connectionsMax: 10_000,
   /** Connections from one IP address, so that a single client cannot lock out all others. */
   connectionsPerIpMax: 9_000,
+  /**
+   * Connections per listener that have not authenticated yet. A further one evicts another. A real client authenticates
+   * within a few round trips, so this is enough for thousands of new connections per second.
+   */
+  unauthenticatedConnectionsMax: 1_000,
   /** Closes a connection whose client reads none of its response for this long, to free the memory. */
   connectionWriteStallMsMax: 30_000,
   /** The shorter stall timeout that applies while other requests are waiting for response memory. */
@@ -66,7 +71,7 @@ export const LIMITS = {
   /** Time from accept to a completed TLS handshake, so that a silent client cannot hold on to a descriptor. */
   tlsHandshakeMsMax: 10_000,
   /**
-   * Pending TLS handshakes, about 50 KiB each. Above the limit the oldest is closed, since real clients finish quickly.
+   * Pending TLS handshakes, about 50 KiB each. A further one evicts another, since real clients finish quickly.
    */
   tlsHandshakesMax: 1_000,
   /** Interval between checks of the certificate files for changes. */
@@ -695,7 +700,7 @@ export const LIMITS = {
   /** Time from the first byte to a peer's hello frame, and the bytes accepted until then. */
   peerHelloMsMax: 5_000,
   peerHelloBytesMax: 64 * KIB,
-  /** Connections to the peer port that have not completed the handshake. A real node sends its hello immediately. */
+  /** Connections to the peer port before their hello, which a real node sends at once. A further one evicts another. */
   unauthenticatedPeersMax: 100,
   /** A peer connection is pinged after this much inactivity. */
   peerPingMs: 1_000,

@@ -148,7 +148,9 @@ function contextFor(app: HttpAppContext, route: Route, { request, context }: Exc
   const certificateName = context.tls?.certificateName ?? null;
   if (route.isPublic === true && authorization === null && certificateName === null) return app;
   try {
-    return { ...app, broker: app.brokerFor({ authorization, certificateName, peer: context.peer }) };
+    const broker = app.brokerFor({ authorization, certificateName, peer: context.peer });
+    context.onAuthenticated?.();
+    return { ...app, broker };
   } catch (thrown) {
     // Public routes such as `/livez` must still work while the node cannot verify credentials yet.
     if (route.isPublic === true && asSentinelError(thrown).definition.retryable) return app;

@@ -9,6 +9,8 @@ export interface RequestContext {
   readonly tls: TlsPeer | null;
   /** Marks the request as a long poll or stream, which may stay open longer than an ordinary request. */
   keepOpen(): void;
+  /** Removes the connection from the pool of unauthenticated connections. Absent if the listener has no such pool. */
+  onAuthenticated?(): void;
   /**
    * Reads the complete body, which may be empty. Call it at most once per request. The body is not available through
    * `Request`, because a web stream would dominate the cost of a request.
@@ -37,6 +39,11 @@ export interface HttpServerOptions {
   readonly writeStallMsMax: number;
   /** Further connections are closed, or get 503 on runtimes that can only count requests. */
   readonly connectionsMax: number;
+  /**
+   * The size of the `UnauthenticatedPool`, in which a connection stays until one of its requests calls
+   * `onAuthenticated`. Absent if clients need no credentials.
+   */
+  readonly unauthenticatedConnectionsMax?: number;
   /**
    * Enables HTTPS. Each new connection uses the identity that the function currently returns, as in `Network.listen`.
    */

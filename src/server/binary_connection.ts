@@ -125,9 +125,13 @@ export class BinaryConnection {
   #writeStartMs = -1;
   /** Bytes received before the client authenticated. */
   #unauthenticatedBytes = 0;
+  #hasAuthenticated = false;
   readonly #openedMs: number;
+  readonly #onAuthenticated: () => void;
 
-  constructor(connection: Connection, options: BinaryConnectionOptions) {
+  /** `onAuthenticated` is called, possibly more than once, after the client has presented valid credentials. */
+  constructor(connection: Connection, options: BinaryConnectionOptions, onAuthenticated: () => void = () => {}) {
+    this.#onAuthenticated = onAuthenticated;
     this.#connection = connection;
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
@@ -183,6 +187,11 @@ export class BinaryConnection {
     this.#abort(reason, "warn");
   }
 
+  /** Closes an unauthenticated connection to make room for another. The listener logs that. */
+  evict(): void {
+    this.#abort("evicted", null);
+  }
+
   /** Closes the connection if a timeout has expired. The listener calls this periodically. */
   checkTimeouts(nowMonotonicMs: number): void {
     if (this.#grpc !== null) return this.#grpc.checkTimeouts(nowMonotonicMs);
@@ -204,6 +213,13 @@ export class BinaryConnection {
   #isUnauthenticated(): boolean {
     if (this.#options.authRequired !== true) return false;
     return this.#kafka?.isSignedIn !== true && this.#native?.isSignedIn !== true;
+  }
+
+  /** A certificate authenticates the client before its first request, and SASL at the end of a request. */
+  #noteAuthentication(): void {
+    if (this.#hasAuthenticated || this.#isUnauthenticated()) return;
+    this.#hasAuthenticated = true;
+    this.#onAuthenticated();
   }
 
   /** Aborts the connection and returns true if `bytes` exceeds the limit for unauthenticated clients. */
@@ -262,7 +278,8 @@ export class BinaryConnection {
 
   async #serveGrpc(chunk: Uint8Array, openSession: GrpcConnectionOptions["openSession"]): Promise<void> {
     const { clock, log } = this.#options;
-    this.#grpc = new GrpcConnection(this.#connection, { clock, log, openSession, share: this.#share });
+    const onAuthenticated = this.#onAuthenticated;
+    this.#grpc = new GrpcConnection(this.#connection, { clock, log, openSession, share: this.#share, onAuthenticated });
     await this.#grpc.run(chunk);
     this.#isEnding = true;
     this.#isClosed = true;
@@ -322,6 +339,7 @@ export class BinaryConnection {
   /** Dispatches a frame to the session of its protocol. */
   #start(body: Uint8Array, refCount: RefCount | null): void {
     const session = this.#sessionFor(frameType(body));
+    this.#noteAuthentication();
     this.#requestsInFlight += 1;
     this.#heldBytes += body.length;
     this.#hold();
@@ -359,6 +377,7 @@ export class BinaryConnection {
         this.#closeAfterFailure(thrown);
       }
     }
+    this.#noteAuthentication();
     this.#requestsInFlight -= 1;
     this.#heldBytes -= requestBytes;
     // After a request without a response, the client would match the next response to the wrong request.
@@ -425,11 +444,11 @@ export class BinaryConnection {
     this.#resolveClosed();
   }
 
-  #abort(reason: string, level: "info" | "warn" | "error"): void {
+  #abort(reason: string, level: "info" | "warn" | "error" | null): void {
     if (this.#isClosed) return;
     if (this.#grpc !== null) return this.#grpc.abort(reason, level);
     this.#isClosed = true;
-    this.#options.log(level, `Closed connection from ${this.#connection.peer}: ${reason}`);
+    if (level !== null) this.#options.log(level, `Closed connection from ${this.#connection.peer}: ${reason}`);
     this.#replies.length = 0;
     this.#share.close();
     this.#connection.close({ abort: true });

@@ -1,4 +1,5 @@
 import { LIMITS } from "../base/limits.ts";
+import { UnauthenticatedPool } from "../base/unauthenticated_pool.ts";
 import type { Cancel } from "../platform/clock.ts";
 import type { Address, Connection, Listener, Network } from "../platform/network.ts";
 import type { ServerIdentity } from "../platform/tls.ts";
@@ -13,10 +14,14 @@ export interface BinaryListenerOptions extends BinaryConnectionOptions {
   readonly connectionsMax?: number;
   /** Defaults to `LIMITS.connectionsPerIpMax`. */
   readonly connectionsPerIpMax?: number;
+  /** Defaults to `LIMITS.unauthenticatedConnectionsMax`. */
+  readonly unauthenticatedConnectionsMax?: number;
 }
 
 /** Interval of the one timer that checks the timeouts of all connections. A timeout can fire late by this much. */
 const CHECK_TIME_MS = 1_000;
+/** Evictions are logged at most this often, so that a connection flood does not flood the log. */
+const EVICTION_LOG_MS = 60_000;
 
 /** The listener of a binary port, which serves the Kafka, native and gRPC protocols. */
 export class BinaryListener {
@@ -44,12 +49,20 @@ export class BinaryListener {
   static async open(options: BinaryListenerOptions): Promise<BinaryListener> {
     const connections = new Map<BinaryConnection, Promise<void>>();
     const countOf = new Map<string, number>();
-    const { connectionsMax, connectionsPerIpMax } = { ...LIMITS, ...options };
+    const { connectionsMax, connectionsPerIpMax, unauthenticatedConnectionsMax } = { ...LIMITS, ...options };
+    const unauthenticated = new UnauthenticatedPool(unauthenticatedConnectionsMax);
+    let warnedMs = -Infinity;
+    const evict = (served: BinaryConnection): void => {
+      served.evict();
+      if (options.clock.monotonicMs() - warnedMs < EVICTION_LOG_MS) return;
+      warnedMs = options.clock.monotonicMs();
+      options.log("warn", `Evicting unauthenticated connections: ${unauthenticated.size + 1} are open`);
+    };
     let isRejecting = false;
     const accept = (connection: Connection): void => {
       const address = connection.peer.slice(0, connection.peer.lastIndexOf(":"));
       const count = countOf.get(address) ?? 0;
-      if (connections.size >= connectionsMax || count >= connectionsPerIpMax) {
+      if (count >= connectionsPerIpMax || (connections.size >= connectionsMax && !unauthenticated.evictOne())) {
         const open = connections.size >= connectionsMax ? connectionsMax : `${count} from ${address}`;
         // Log only the first rejection, so that a connection flood does not flood the log.
         if (!isRejecting) options.log("warn", `Rejecting new connections: limit reached with ${open} open`);
@@ -58,9 +71,11 @@ export class BinaryListener {
         return;
       }
       isRejecting = false;
-      const served = new BinaryConnection(connection, options);
+      const leavePool = options.authRequired ? unauthenticated.add(connection.peer, () => evict(served)) : () => {};
+      const served: BinaryConnection = new BinaryConnection(connection, options, leavePool);
       countOf.set(address, count + 1);
       const run = served.run().then(() => {
+        leavePool();
         connections.delete(served);
         const left = countOf.get(address)! - 1;
         if (left > 0) countOf.set(address, left);

@@ -16,6 +16,8 @@ export interface GrpcConnectionOptions {
   readonly clock: Clock;
   readonly share: BudgetShare;
   readonly openSession: (hooks: GrpcSessionHooks, peer: string, tls: TlsPeer | null) => GrpcSession;
+  /** Called after each read once a call has presented valid credentials. */
+  readonly onAuthenticated: () => void;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
@@ -81,6 +83,7 @@ export class GrpcConnection {
         this.#session.receive(chunk);
         this.#connection.recycle(chunk);
         if (this.#session.isUnauthenticated) this.#limitUnauthenticated();
+        else this.#options.onAuthenticated();
         this.#write();
         while (this.#session.unsentBytes > LIMITS.http2UnsentBytesMax && !this.#isClosed) {
           await new Promise<void>((resolve) => this.#resumeReading = resolve);
@@ -100,10 +103,10 @@ export class GrpcConnection {
     this.#write();
   }
 
-  /** Closes the connection immediately. */
-  abort(reason: string, level: "info" | "warn" | "error"): void {
+  /** Closes the connection immediately. A null `level` logs nothing. */
+  abort(reason: string, level: "info" | "warn" | "error" | null): void {
     if (this.#isClosed) return;
-    this.#log(level, reason);
+    if (level !== null) this.#log(level, reason);
     this.#close(true);
   }
 
@@ -133,7 +136,7 @@ export class GrpcConnection {
 
   /**
    * Limits the memory of an unauthenticated client. There is no time limit, because load balancers watch health for
-   * days.
+   * days. The listener's `UnauthenticatedPool` limits the number of such connections.
    */
   #limitUnauthenticated(): void {
     const bytesMax = this.#options.share.isUnderLoad ? LIMITS.authBytesUnderLoadMax : LIMITS.authBytesMax;

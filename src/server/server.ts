@@ -489,10 +489,12 @@ class ServerParts implements Server {
       ...(httpName === undefined ? {} : { httpName }),
     });
     this.#app = app;
+    const { unauthenticatedConnectionsMax } = LIMITS;
     return httpServer.listen({ host, port: httpPort }, (request, context) => app.handle(request, context), {
       ...HTTP_LIMITS,
       ...this.#identity(),
       idleMsMax: httpIdleTimeoutMs,
+      ...(this.#authenticator.requiresCredentials && { unauthenticatedConnectionsMax }),
     });
   }
 }

@@ -4,6 +4,7 @@
  */
 import { PlatformError } from "../base/errors.ts";
 import { randomUuid } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import { notReadyError, publicSummaryOf } from "../broker/readiness.ts";
 import { commonHeaders } from "../http/exchange.ts";
@@ -28,7 +29,12 @@ export class StartupListener {
     const { cluster, host, httpPort: port, httpIdleTimeoutMs: idleMsMax } = settings;
     if (cluster === undefined || port === 0) return;
     const certificate = this.#certificate = await CertificateFiles.open(platform, settings, log);
-    const options = { ...HTTP_LIMITS, idleMsMax, ...certificate && { identity: certificate.current } };
+    const options = {
+      ...HTTP_LIMITS,
+      idleMsMax,
+      unauthenticatedConnectionsMax: LIMITS.unauthenticatedConnectionsMax,
+      ...certificate && { identity: certificate.current },
+    };
     const handle = (request: Request): Response =>
       this.#respond(request, randomUuid((into) => platform.random.fill(into)), settings.secretFile === undefined);
     try {

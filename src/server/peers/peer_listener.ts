@@ -1,6 +1,7 @@
 import type { Address } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { UnauthenticatedPool } from "../../base/unauthenticated_pool.ts";
 import type { JoiningNode } from "../../cluster/peers.ts";
 import type { Connection, Listener } from "../../platform/network.ts";
 import { formatMessageType } from "../../protocols/native/wire/message_types.ts";
@@ -44,9 +45,9 @@ export class PeerListener {
   /** Starts listening. Throws a `PlatformError` on failure. */
   static async open(options: PeerListenerOptions): Promise<PeerListener> {
     const handshaking = new Set<FrameStream>();
+    const pool = new UnauthenticatedPool(LIMITS.unauthenticatedPeersMax);
     const listener = await options.network.listen(options.address, (connection) => {
-      if (handshaking.size >= LIMITS.unauthenticatedPeersMax) return connection.close({ abort: true });
-      void handleConnection(connection, handshaking, options);
+      void handleConnection(connection, handshaking, pool, options);
     });
     return new PeerListener(listener, handshaking);
   }
@@ -60,10 +61,12 @@ export class PeerListener {
 async function handleConnection(
   connection: Connection,
   handshaking: Set<FrameStream>,
+  pool: UnauthenticatedPool,
   options: PeerListenerOptions,
 ): Promise<void> {
   const stream = new FrameStream(connection, options.time, options.buffers);
   handshaking.add(stream);
+  const leavePool = pool.add(connection.peer, () => stream.close("evicted during the handshake", { isLost: true }));
   const timeoutReason = `the handshake timed out after ${LIMITS.peerHelloMsMax} ms`;
   const cancel = options.clock.after(LIMITS.peerHelloMsMax, () => stream.close(timeoutReason, { isLost: true }));
   const error = await handshake(stream, options);
@@ -72,6 +75,7 @@ async function handleConnection(
     stream.close(error);
   }
   cancel();
+  leavePool();
   handshaking.delete(stream);
 }
 
