@@ -49,6 +49,28 @@ export const LIMITS = {
    * Until it is garbage collected, a response occupies two to three times its size.
    */
   responseBytesMax: 144 * MIB,
+  /**
+   * The part of `binaryBytesMax` that the frames of one principal may use before its connections stop reading. One of
+   * them may still complete its frame. At twice this size, the principal's connections that receive more are closed.
+   */
+  principalFrameBytesMax: 128 * MIB,
+  /**
+   * Memory for decoded requests, HTTP bodies and unsent responses other than fetched records, on all listeners. A
+   * principal may use half of what the others leave free. See `RequestCost`.
+   */
+  requestMemoryBytesMax: 384 * MIB,
+  /** The part of `requestMemoryBytesMax` that one request may use: about 150,000 topics or partitions. */
+  requestCostBytesMax: 160 * MIB,
+  /** The same before authentication, when requests contain only credentials and a list of versions. */
+  authRequestCostBytesMax: 256 * KIB,
+  /** Larger requests leave a sixteenth of `requestMemoryBytesMax` free for the smaller ones. */
+  requestCostOrdinaryBytes: 2 * MIB,
+  /** Smaller requests are not charged, so heartbeats and logins always work. The limits on their number bound them. */
+  requestCostFreeBytes: 16 * KIB,
+  /** The cost of an array item in a Kafka or gRPC request: its object, and a promise, an error and a result for it. */
+  requestItemBytes: 1 * KIB,
+  /** The cost of a key or value in a JSON or CBOR request: its decoded and validated copies, or a validation error. */
+  documentItemBytes: 384,
   /** Reads and writes up to this size use reserved memory, so they do not queue behind large ones. */
   smallRequestBytesMax: 64 * KIB,
   /** Reads that had to wait for memory run one at a time. A slow read delays the next one by at most this long. */
@@ -230,8 +252,8 @@ export const LIMITS = {
   httpConnectionsMax: 10_000,
   /** HTTP: in-flight requests. Further requests get 429. Long polls and streams have a separate limit. */
   httpRequestsInFlightMax: 4_096,
-  /** HTTP: total size of in-flight request bodies. */
-  httpBodiesBytesMax: 256 * MIB,
+  /** HTTP: total size of in-flight request bodies: `requestMemoryBytesMax`, plus those too small to be charged to it. */
+  httpBodiesBytesMax: 448 * MIB,
   /** HTTP: bytes of large responses that clients have not read yet. They also count toward `responseBytesMax`. */
   httpResponsesBytesMax: 144 * MIB,
   /** HTTP: while response memory is exhausted, responses that the client has not read for this long are aborted. */
@@ -784,6 +806,16 @@ assert(
   LIMITS.grpcCallsMax * LIMITS.http2WindowBytes <= LIMITS.connectionBytesMax &&
     LIMITS.grpcMessageBytesMax <= LIMITS.connectionBytesMax,
   "connectionBytesMax must fit the initial windows of all gRPC calls, and the largest gRPC message",
+);
+assert(
+  2 * LIMITS.principalFrameBytesMax + LIMITS.responseBytesMax < LIMITS.binaryBytesMax &&
+    LIMITS.frameBytesMax <= LIMITS.principalFrameBytesMax,
+  "One principal must be able to send the largest frame, but not to exhaust binaryBytesMax",
+);
+assert(
+  2 * LIMITS.batchBytesMax < LIMITS.requestCostBytesMax &&
+    LIMITS.requestCostBytesMax + LIMITS.requestMemoryBytesMax / 16 <= LIMITS.requestMemoryBytesMax / 2,
+  "The largest record must fit into one request, and the largest request into one principal's share",
 );
 assert(LIMITS.fetchBytesMax < LIMITS.frameBytesMax, "A full fetch must fit into a frame");
 assert(LIMITS.batchBytesMax < LIMITS.frameBytesMax, "The largest batch must fit into a frame");

@@ -54,6 +54,27 @@ export function decodeCbor(
   return decoder.error === null ? { value } : { error: decoder.error };
 }
 
+/**
+ * Estimates the memory for decoding and validating `bytes`, without allocating any. The result covers at least the part
+ * of invalid input that precedes the error.
+ */
+export function cborCostBytes(bytes: Uint8Array): number {
+  let items = 0;
+  let textBytes = 0;
+  for (let at = 0; at < bytes.length && items <= LIMITS.bodyItemsMax; items++) {
+    const initial = bytes[at++]!;
+    const info = initial & 31;
+    const end = Math.min(bytes.length, info < 24 || info > 27 ? at : at + (1 << (info - 24)));
+    let argument = info < 24 ? info : 0;
+    while (at < end) argument = argument * 256 + bytes[at++]!;
+    const major = initial >>> 5;
+    if (major === TEXT) textBytes += Math.min(argument, bytes.length - at);
+    if (major === TEXT || major === BYTES) at += argument;
+  }
+  // Text is decoded to two bytes per character at worst, and may be quoted in an error.
+  return items * LIMITS.documentItemBytes + 4 * textBytes;
+}
+
 /** Whether `decodeCbor` returned an error. */
 export function isCborError(
   result: { readonly value: CborValue } | { readonly error: string },

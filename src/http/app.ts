@@ -1,12 +1,14 @@
 /** The broker's HTTP API: the `/v1` routes, health checks, metrics and the OpenAPI document. */
 import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
+import { CLUSTER } from "../base/acl_rule.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { ownerOfClient, withOrigin } from "../broker/dispatcher.ts";
+import { RequestCost, UNAUTHENTICATED_OWNER } from "../broker/request_cost.ts";
 import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
-import { createResponseMemory } from "./response_memory.ts";
+import { createResponseMemory, type ResponseMemory } from "./response_memory.ts";
 import { compressResponse, mayCompress, ResponseCompressor } from "./content_encoding.ts";
 import { asBody, commonHeaders, Exchange, respondJson } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
@@ -103,9 +105,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
     } catch (thrown) {
       const error = asSentinelError(thrown);
       if (error.code === "internal") options.onInternalError?.(id, thrown);
-      const format = documentFormat(acceptedFormat(request.headers.get("accept")));
-      const headers = error.code === "unauthenticated" ? { "www-authenticate": challenge(request) } : {};
-      return problemResponse(error, { id, format }, headers);
+      return errorResponse(error, { id, request }, exchange, memory);
     } finally {
       if (exchange !== null && !exchange.isStreaming) app.admission.leave(exchange.reservation);
     }
@@ -118,6 +118,25 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
   };
 }
 
+/** A problem document can list thousands of invalid records, so it is charged and sent like any other response. */
+function errorResponse(
+  error: SentinelError,
+  { id, request }: { readonly id: string; readonly request: Request },
+  exchange: Exchange | null,
+  memory: ResponseMemory,
+): Response {
+  const format = documentFormat(acceptedFormat(request.headers.get("accept")));
+  const headers = error.code === "unauthenticated" ? { "www-authenticate": challenge(request) } : {};
+  if (exchange === null) return problemResponse(error, { id, format }, headers);
+  const response = problemResponse(error, { id, format }, headers, (body) => exchange.body = body);
+  try {
+    return withBackpressure(exchange, response, memory);
+  } catch (thrown) {
+    exchange.cost.release();
+    return problemResponse(asSentinelError(thrown), { id, format });
+  }
+}
+
 /** Runs the route's handler and records its latency. */
 async function runRoute(
   app: HttpAppContext,
@@ -126,7 +145,14 @@ async function runRoute(
   path: PathParameters,
 ): Promise<Response> {
   const startedMs = app.clock.monotonicMs();
-  app.admission.assign(exchange.reservation, ownerOfClient(app.broker));
+  const owner = ownerOfClient(app.broker);
+  app.admission.assign(exchange.reservation, owner);
+  const isAnonymous = route.isPublic === true && app.brokerFor !== undefined;
+  exchange.cost = new RequestCost(app.requestMemory, isAnonymous ? UNAUTHENTICATED_OWNER : owner);
+  if (route.bodyAcl !== undefined && app.brokerFor !== undefined) {
+    const [operation, resource] = route.bodyAcl;
+    app.broker.security.authorize(operation, resource, path[resource] ?? CLUSTER);
+  }
   if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
   const task = () => route.handle(app, exchange, path);
   const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.quota, task));

@@ -1,4 +1,5 @@
 /** Per-request state, and helpers that build responses. */
+import { RequestCost } from "../broker/request_cost.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import type { Reservation } from "./admission.ts";
@@ -10,6 +11,8 @@ export class Exchange {
   readonly request: Request;
   readonly context: RequestContext;
   readonly reservation: Reservation;
+  /** Replaced by a cost that is charged to the caller once the caller is known. */
+  cost = new RequestCost();
   /** Set for a streaming response, whose reservation is released when the stream ends instead of when it starts. */
   isStreaming = false;
   /** The response body if it is fully buffered, kept so that it can be compressed. */

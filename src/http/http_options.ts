@@ -1,5 +1,6 @@
 /** Options and limits of the HTTP API. */
 import { assert } from "../base/assert.ts";
+import type { FairShare } from "../base/fair_share.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { RequestAuthenticator } from "../broker/authenticator.ts";
@@ -68,6 +69,8 @@ export interface HttpAppOptions extends RequestAuthenticator {
   readonly compression: Compression;
   /** The budget charged for responses that clients have not read yet. If absent, only this app's own limit applies. */
   readonly sharedMemory?: SharedMemory;
+  /** The budget for bodies, decoded documents and large responses. See `RequestCost`. */
+  readonly requestMemory?: FairShare;
   /** Overrides for `LIMITS`. */
   readonly limits?: Partial<HttpLimits>;
   /** Allowed CORS origins (`https://app.example`), or `*` for any. By default only same-origin requests are allowed. */

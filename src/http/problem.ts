@@ -32,10 +32,12 @@ export function problemOf(error: SentinelError, requestId: string): Record<strin
   return problem;
 }
 
+/** `onBody` receives the encoded document. */
 export function problemResponse(
   error: SentinelError,
   request: { readonly id: string; readonly format: DocumentFormat },
   headers: Readonly<Record<string, string>> = {},
+  onBody?: (body: string | Uint8Array) => void,
 ): Response {
   const row = ERRORS[error.code];
   const all: Record<string, string> = {
@@ -47,5 +49,6 @@ export function problemResponse(
   if (isBusy) all["retry-after"] = `${Math.ceil(Number(error.details["retryAfterMs"] ?? RETRY_AFTER_MS) / 1_000)}`;
   const problem = problemOf(error, request.id);
   const body = request.format === "json" ? JSON.stringify(problem) : asBody(encodeCbor(problem));
+  onBody?.(body);
   return new Response(body, { status: row.httpStatus, headers: all });
 }

@@ -1,11 +1,12 @@
 /** Parses the body of a produce request: JSON, CBOR or NDJSON, containing either record objects or plain values. */
 import { type FieldError, SentinelError } from "../base/errors.ts";
+import { validateDocument } from "../base/validate.ts";
 import { findRawValue, findRawValues, type ValueLocation } from "../records/raw_json.ts";
 import { type DecodedRecord, isFieldError, recordFromCbor, recordFromJson } from "../records/record_encoding.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { isNdjson } from "./media_types.ts";
-import { parseJson, readBody, readDocument, withoutByteOrderMark } from "./request_body.ts";
+import { parseJson, readBody, readDocument, REPORTED_ERRORS_MAX, withoutByteOrderMark } from "./request_body.ts";
 import { produceEnvelopeSchema } from "./schemas.ts";
 
 const LINE_FEED = 0x0a;
@@ -35,8 +36,8 @@ export async function readBodyRecords(
   if (isNdjson(exchange.request.headers.get("content-type"))) {
     return parseNdjson(app, withoutByteOrderMark(await readBody(app, exchange)), areValues);
   }
-  const { format, value, bytes } = await readDocument(app, exchange);
-  const list = areValues ? valueList(value) : recordList(value);
+  const { format, value, bytes } = await readDocument(app, exchange, { isRecords: true });
+  const list = areValues ? valueList(value) : recordList(value, bytes.length);
   if (format === "cbor") return bodyRecords(list, areValues, (item, pointer) => recordFromCbor(item, pointer, true));
   const place: ValueLocation = { records: list.place, value: areValues ? "record" : "member" };
   // The raw JSON is only needed for non-string values. Most bodies have none, which saves a second pass.
@@ -100,7 +101,7 @@ function valueList(body: unknown): ItemList {
 }
 
 /** Accepts an envelope object with `records`, an array of records, or a single record. */
-function recordList(body: unknown): ItemList {
+function recordList(body: unknown, sizeBytes: number): ItemList {
   if (typeof body !== "object" || body === null || Array.isArray(body) || !Object.hasOwn(body, "records")) {
     return valueList(body);
   }
@@ -108,9 +109,9 @@ function recordList(body: unknown): ItemList {
   const pointerTo = (index: number): string => `/records/${index}`;
   // Fast path: skip the schema, which copies the array, if the envelope is obviously valid.
   if (Array.isArray(records) && hasOneField(body)) return { items: records, pointerTo, place: "member" };
-  const envelope = produceEnvelopeSchema.safeParse(body);
-  if (envelope.success) return { items: envelope.data.records, pointerTo, place: "member" };
-  const errors = envelope.error.issues.map((issue) => ({ pointer: `/${issue.path.join("/")}`, detail: issue.message }));
+  const envelope = validateDocument(produceEnvelopeSchema, body, sizeBytes, REPORTED_ERRORS_MAX);
+  if ("data" in envelope) return { items: envelope.data.records, pointerTo, place: "member" };
+  const errors = envelope.issues.map((issue) => ({ pointer: `/${issue.path.join("/")}`, detail: issue.message }));
   throw new SentinelError("invalid_record", `Invalid produce request: ${errors[0]!.detail}`, { errors });
 }
 

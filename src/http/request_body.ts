@@ -1,9 +1,11 @@
 /** Reads and decodes request bodies within their limits. Any input yields either a value or a `SentinelError`. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
+import { LIMITS } from "../base/limits.ts";
+import { validateDocument } from "../base/validate.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
-import { decodeCbor } from "../cbor/decode_cbor.ts";
+import { cborCostBytes, decodeCbor } from "../cbor/decode_cbor.ts";
 import type { Compression, DecompressionCodec } from "../platform/compression.ts";
 import type { AdmissionControl } from "./admission.ts";
 import type { Exchange } from "./exchange.ts";
@@ -27,9 +29,11 @@ const ENCODINGS: ReadonlyMap<string, DecompressionCodec> = new Map<string, Decom
 ]);
 
 /** The maximum number of validation errors reported for one body. */
-const REPORTED_ERRORS_MAX = 100;
+export const REPORTED_ERRORS_MAX = 100;
 
 const QUOTE = 0x22;
+const COMMA = 0x2c;
+const COLON = 0x3a;
 const BACKSLASH = 0x5c;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
@@ -55,11 +59,14 @@ export async function readBody(
   return codec === null ? bytes : await decompressBody(reader, exchange, codec, bytes, limit);
 }
 
-/** Reads and parses a JSON or CBOR body. */
+/**
+ * Reads and parses a JSON or CBOR body, after charging the request for the objects that it becomes. With `isRecords`
+ * they are not charged, because the caller drops them at once and `PendingRecords` limits what it keeps.
+ */
 export async function readDocument(
   reader: BodyReader,
   exchange: Exchange,
-  options: { readonly isOptional?: boolean } = {},
+  options: { readonly isOptional?: boolean; readonly isRecords?: boolean } = {},
 ): Promise<{ readonly format: DocumentFormat; readonly value: unknown; readonly bytes: Uint8Array }> {
   const contentType = exchange.request.headers.get("content-type");
   const format = bodyFormat(contentType);
@@ -69,6 +76,7 @@ export async function readDocument(
   if (options.isOptional === true && body.length === 0) return { format: "json", value: {}, bytes: body };
   if (format === null) throw unknownType(contentType);
   return reader.broker.security.quota.work(() => {
+    if (options.isRecords !== true) exchange.cost.add(format === "cbor" ? cborCostBytes(body) : jsonCostBytes(body));
     if (format === "cbor") return { format, value: parseCbor(body, reader.limits), bytes: body };
     const bytes = withoutByteOrderMark(body);
     return { format, value: parseJson(bytes, reader.limits, "The body"), bytes };
@@ -81,10 +89,11 @@ export async function readValidated<Schema extends z.ZodType>(
   exchange: Exchange,
   schema: Schema,
 ): Promise<z.output<Schema>> {
-  const parsed = schema.safeParse((await readDocument(reader, exchange)).value);
-  if (parsed.success) return parsed.data;
-  const errors = parsed.error.issues.slice(0, REPORTED_ERRORS_MAX).map((issue) => ({
-    pointer: issue.path.map((name) => `/${String(name)}`).join(""),
+  const { value, bytes } = await readDocument(reader, exchange);
+  const parsed = validateDocument(schema, value, bytes.length, REPORTED_ERRORS_MAX);
+  if ("data" in parsed) return parsed.data;
+  const errors = parsed.issues.map((issue) => ({
+    pointer: issue.path.map((name) => `/${name}`).join(""),
     detail: issue.message,
   }));
   const { pointer, detail } = errors[0]!;
@@ -137,6 +146,7 @@ async function readEncodedBody({ admission }: BodyReader, exchange: Exchange, li
     return await exchange.context.readBody((count) => {
       length += count;
       if (length > limit.bytesMax) throw tooLarge(limit, `at least ${length} bytes`);
+      exchange.cost.add(count);
       admission.reserveBody(exchange.reservation, count);
     });
   } catch (thrown) {
@@ -163,6 +173,7 @@ async function decompressBody(
     }
     throw thrown;
   }
+  exchange.cost.add(decompressed.length);
   reader.admission.reserveBody(exchange.reservation, decompressed.length);
   return decompressed;
 }
@@ -212,6 +223,18 @@ export function jsonDepthExceeds(bytes: Uint8Array, depthMax: number): boolean {
     }
   }
   return false;
+}
+
+/** Estimates the memory for parsing and validating JSON, like `cborCostBytes`. */
+function jsonCostBytes(bytes: Uint8Array): number {
+  let items = 1;
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at]!;
+    if (byte === QUOTE) at = closingQuote(bytes, at + 1);
+    else if (byte === COMMA || byte === COLON || byte === OPEN_BRACE || byte === OPEN_BRACKET) items += 1;
+    if (at === -1) break;
+  }
+  return items * LIMITS.documentItemBytes + 4 * bytes.length;
 }
 
 /** Returns the index of the quote that closes the string at `start`, or -1. Skips escaped quotes. */

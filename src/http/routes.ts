@@ -1,5 +1,6 @@
 /** The route table. Both the router and `/openapi.json` are generated from it. */
 import type { z } from "zod";
+import type { Operation, Resource } from "../base/acl_rule.ts";
 import {
   aclListSchema,
   aclQuerySchema,
@@ -63,6 +64,8 @@ export interface Route {
   /** The schema of a JSON or CBOR body, or `any` for raw bytes of any content type. */
   readonly body?: z.ZodType | "any";
   readonly bodyOptional?: boolean;
+  /** A permission on the path's topic or group, or on the cluster, that is checked before the body is read. */
+  readonly bodyAcl?: readonly [Operation, Resource];
   /** Whether the body may also be NDJSON, with one record per line. */
   readonly acceptsNdjson?: boolean;
   /** Whether the route supports the `Idempotency-Key` header. */
@@ -90,6 +93,7 @@ export const ROUTES: readonly Route[] = [
     summary: "Append records",
     query: schemas.produceQuerySchema,
     body: schemas.produceBodySchema,
+    bodyAcl: ["write", "topic"],
     acceptsNdjson: true,
     acceptsIdempotencyKey: true,
     responses: {
@@ -106,6 +110,7 @@ export const ROUTES: readonly Route[] = [
     summary: "Append the request body as one record",
     query: schemas.rawQuerySchema,
     body: "any",
+    bodyAcl: ["write", "topic"],
     acceptsIdempotencyKey: true,
     responses: { 200: schemas.produceResponseSchema, 202: schemas.noQuerySchema },
     handle: produceRaw,
@@ -246,6 +251,7 @@ export const ROUTES: readonly Route[] = [
     summary: "Set the committed offsets of a group that has no members",
     query: groupOffsetsQuerySchema,
     body: putGroupOffsetsBodySchema,
+    bodyAcl: ["read", "group"],
     responses: { 200: groupOffsetsSchema },
     handle: putGroupOffsets,
   },
@@ -255,6 +261,7 @@ export const ROUTES: readonly Route[] = [
     operationId: "acquireLeases",
     summary: "Acquire leases on records",
     body: acquireLeasesBodySchema,
+    bodyAcl: ["read", "group"],
     responses: { 200: acquiredLeasesSchema },
     handle: acquireLeases,
   },
@@ -264,6 +271,7 @@ export const ROUTES: readonly Route[] = [
     operationId: "updateLeases",
     summary: "Acknowledge or release leased records, or extend leases",
     body: updateLeasesBodySchema,
+    bodyAcl: ["read", "group"],
     responses: { 200: leaseResultsSchema },
     handle: updateLeases,
   },
@@ -273,6 +281,7 @@ export const ROUTES: readonly Route[] = [
     operationId: "createToken",
     summary: "Create a bearer token",
     body: createTokenBodySchema,
+    bodyAcl: ["alter", "cluster"],
     responses: { 201: createdTokenSchema },
     handle: createToken,
   },
@@ -298,6 +307,7 @@ export const ROUTES: readonly Route[] = [
     operationId: "createAcls",
     summary: "Create ACLs",
     body: createAclsBodySchema,
+    bodyAcl: ["alter", "cluster"],
     responses: { 204: null },
     handle: createAcls,
   },

@@ -18,13 +18,19 @@ const EMPTY = new Uint8Array(0);
 
 /**
  * Converts a large buffered response into one that is streamed with backpressure. Returns other responses unchanged.
+ * Releases the request's cost when the response has been sent. Throws `overloaded` if the cost cannot cover a response
+ * that is safe to drop, which is one to a GET request or an error.
  */
 export function withBackpressure(exchange: Exchange, response: Response, memory: ResponseMemory): Response {
   const { body } = exchange;
   // Avoid `response.body` here, because accessing it copies the body.
   if (body === null || body.length <= UNCHUNKED_BYTES_MAX || exchange.isHead || response.status === 304) {
+    exchange.cost.release();
     return response;
   }
+  const { cost, request } = exchange;
+  if (request.method === "GET" || response.status >= 400) cost.respond(body.length);
+  else cost.set(body.length);
   let unsent = typeof body === "string" ? encodeUtf8(body) : body;
   exchange.body = null;
   exchange.context.keepOpen();
@@ -35,7 +41,7 @@ export function withBackpressure(exchange: Exchange, response: Response, memory:
     unsent = null;
     return bytes;
   };
-  return new Response(streamingBody(memory, { next, end: () => {} }), { status, headers });
+  return new Response(streamingBody(memory, { next, end: () => cost.release() }), { status, headers });
 }
 
 export function streamingBody(memory: ResponseMemory, source: BodySource): ReadableStream<Uint8Array<ArrayBuffer>> {

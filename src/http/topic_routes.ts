@@ -1,6 +1,7 @@
 /** Routes that list, create, describe, update and delete topics. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
+import { validateDocument } from "../base/validate.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
@@ -10,7 +11,7 @@ import type { CreateTopicOptions, TopicDescription, TopicWithState } from "../pa
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
-import { readDocument } from "./request_body.ts";
+import { readDocument, REPORTED_ERRORS_MAX } from "./request_body.ts";
 import { alterTopicBodySchema, createTopicBodySchema, noQuerySchema, pageQuerySchema, TOPIC_NAME } from "./schemas.ts";
 
 const readPageQuery = queryReader(pageQuerySchema);
@@ -108,19 +109,19 @@ async function readTopicBody<Schema extends z.ZodType>(
   exchange: Exchange,
   schema: Schema,
 ): Promise<z.output<Schema>> {
-  const { value } = await readDocument(app, exchange, { isOptional: true });
+  const { value, bytes } = await readDocument(app, exchange, { isOptional: true });
   const config = typeof value === "object" && value !== null ? (value as { config?: unknown }).config : undefined;
   if (typeof config === "object" && config !== null && Object.hasOwn(config, "__proto__")) {
     // The schema would drop this key silently.
     throw new SentinelError("invalid_config", "Unknown config __proto__");
   }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const errors = parsed.error.issues.map((issue) => ({
-    pointer: issue.path.map((name) => `/${String(name).replaceAll("~", "~0").replaceAll("/", "~1")}`).join(""),
+  const parsed = validateDocument(schema, value, bytes.length, REPORTED_ERRORS_MAX);
+  if ("data" in parsed) return parsed.data;
+  const errors = parsed.issues.map((issue) => ({
+    pointer: issue.path.map((name) => `/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`).join(""),
     detail: issue.message,
   }));
-  const code = parsed.error.issues[0]!.path[0] === "config" ? "invalid_config" : "invalid_parameter";
+  const code = parsed.issues[0]!.path[0] === "config" ? "invalid_config" : "invalid_parameter";
   throw new SentinelError(code, `Invalid topic settings: ${errors[0]!.pointer} ${errors[0]!.detail}`, { errors });
 }
 

@@ -36,6 +36,7 @@ class ReaderSource {
     const lines: string[] = [];
     const properties: string[] = [];
     const tagged: string[] = [];
+    const hasList = Object.values(fields).some((field) => field.isArray && hasVersion(field.versions, this.#version));
     let index = 0;
     for (const [name, field] of Object.entries(fields)) {
       const local = `f${index++}`;
@@ -43,7 +44,9 @@ class ReaderSource {
       if (!hasVersion(field.versions, this.#version)) {
         lines.push(`const ${local} = ${this.#defaultExpression(field)};`);
       } else if (field.options.tag === undefined) {
-        lines.push(`const ${local} = ${this.#readExpression(field)};`);
+        const read = this.#readExpression(field);
+        const isLabel = hasList && field.element === "string" && !field.isArray;
+        lines.push(`const ${local} = ${isLabel ? `r.label(${read})` : read};`);
       } else {
         lines.push(`let ${local} = ${this.#defaultExpression(field)};`);
         tagged.push(`case ${field.options.tag}: ${local} = ${this.#readExpression(field)}; r.checkTagEnd(end); break;`);

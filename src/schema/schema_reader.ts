@@ -5,6 +5,10 @@ import { decodeUtf8, decodeUtf8Leniently } from "../bytes/utf8.ts";
 
 /** The zero uuid, which means "none". */
 export const UUID_NONE = "AAAAAAAAAAAAAAAAAAAAAA";
+/** As in Kafka, this limit of the classic encoding also applies to compact strings. */
+const STRING_BYTES_MAX = 32_767;
+/** A string is decoded to two bytes per character at worst, and echoed in a response whose buffer grows by doubling. */
+const STRING_COPIES = 4;
 
 /**
  * Reads Kafka protocol types from untrusted bytes. Like `ByteReader`, it never throws and records the first error. The
@@ -13,6 +17,25 @@ export const UUID_NONE = "AAAAAAAAAAAAAAAAAAAAAA";
 export class SchemaReader extends ByteReader {
   /** The remaining array item budget of the message. Each item becomes an object that is larger than its encoding. */
   #itemsLeft: number = LIMITS.schemaItemsMax;
+  #stringBytes = 0;
+  #longestLabel = 0;
+  /** Reading fails as soon as `costBytes` exceeds this, so that an oversized request is not decoded first. */
+  costBytesMax = Infinity;
+
+  /**
+   * Estimates the memory for handling what has been read. Each item is also charged for the longest label, because
+   * handlers copy a topic's name into the key or error message of each of its partitions.
+   */
+  get costBytes(): number {
+    const items = LIMITS.schemaItemsMax - this.#itemsLeft;
+    return items * (LIMITS.requestItemBytes + 2 * this.#longestLabel) + STRING_COPIES * this.#stringBytes;
+  }
+
+  /** Notes a string that applies to a list in the same struct, such as the name of a topic with partitions. */
+  label(text: string | null): string | null {
+    if (text !== null && text.length > this.#longestLabel) this.#longestLabel = text.length;
+    return text;
+  }
 
   bool(): boolean {
     return this.uint8() !== 0;
@@ -117,6 +140,12 @@ export class SchemaReader extends ByteReader {
     const at = this.at;
     this.skip(length);
     if (this.error !== null) return "";
+    this.#stringBytes += length;
+    if (length > STRING_BYTES_MAX) {
+      this.fail(`String of ${length} bytes exceeds the limit of ${STRING_BYTES_MAX}`);
+      return "";
+    }
+    if (!this.#checkCost()) return "";
     const end = at + length;
     return decodeUtf8(this.bytes, at, end) ?? decodeUtf8Leniently(this.bytes.subarray(at, end));
   }
@@ -128,6 +157,16 @@ export class SchemaReader extends ByteReader {
       return 0;
     }
     this.#itemsLeft -= checked;
-    return checked;
+    return this.#checkCost() ? checked : 0;
+  }
+
+  #checkCost(): boolean {
+    const { costBytes, costBytesMax } = this;
+    if (costBytes <= costBytesMax) return true;
+    this.fail(
+      `The request needs at least ${costBytes} bytes of memory, which exceeds the limit of ${costBytesMax}. ` +
+        "Send fewer items or shorter names in one request",
+    );
+    return false;
   }
 }

@@ -72,7 +72,7 @@ export interface SecurityStoreOptions {
   readonly onFirstAcl?: () => void;
 }
 
-export class SecurityStore implements SecurityApi {
+export class SecurityStore implements Omit<SecurityApi, "authorize"> {
   readonly #options: SecurityStoreOptions;
   readonly #table = new SecurityTable();
   readonly #quotas: Quotas;

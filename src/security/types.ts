@@ -51,6 +51,9 @@ export interface SecurityApi {
   /** Returns the subset of `operations` that the client may perform on a resource. */
   allowed(operations: readonly Operation[], resource: Resource, name: string): readonly Operation[];
 
+  /** Throws the authorization error unless the client may perform `operation` on a resource. */
+  authorize(operation: Operation, resource: Resource, name: string): void;
+
   /**
    * This is the only time that `token` is returned. Fails with `invalid_parameter`, `overloaded` or
    * `security_disabled`.

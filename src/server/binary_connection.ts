@@ -1,12 +1,14 @@
 import { SentinelError } from "../base/errors.ts";
+import type { FairShare, Owner } from "../base/fair_share.ts";
 import { LIMITS } from "../base/limits.ts";
+import { RequestCost, UNAUTHENTICATED_OWNER } from "../broker/request_cost.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { RefCount } from "../bytes/ref_count.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import { frameType } from "../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameError } from "../protocols/native/wire/frame_decoder.ts";
-import { type BudgetShare, MemoryBudget } from "./memory_budget.ts";
+import { type BudgetShare, MemoryBudget, OVERDRAWN_REASON } from "./memory_budget.ts";
 import { beginsHttp2 } from "../protocols/grpc/http2/http2_frame.ts";
 import { GrpcConnection, type GrpcConnectionOptions } from "./grpc_connection.ts";
 import { NATIVE_TYPE_MIN } from "../protocols/native/wire/message_types.ts";
@@ -21,9 +23,11 @@ export interface ProtocolSession {
    * connection, because it means that the protocol could not even encode an error response.
    *
    * Calls are made in frame order, so work before the first `await` is also ordered. `refCount` is one reference to the
-   * memory of `body`: release it after the last use, or never.
+   * memory of `body`: release it after the last use, or never. The session charges `cost`, and the connection releases it.
    */
-  handle(body: Uint8Array, refCount: RefCount | null): Promise<readonly Uint8Array[] | null>;
+  handle(body: Uint8Array, refCount: RefCount | null, cost: RequestCost): Promise<readonly Uint8Array[] | null>;
+  /** The principal that is charged for the connection's memory. */
+  readonly owner?: Owner;
   /** False until the client has authenticated. Undefined if authentication is not required. */
   readonly isSignedIn?: boolean;
   /** True after a failed authentication. As in Kafka, the connection then closes once the error has been sent. */
@@ -57,6 +61,8 @@ export interface BinaryConnectionOptions {
   readonly limits?: Partial<ConnectionLimits>;
   /** The memory budget shared by all connections. By default, only the per-connection limits apply. */
   readonly budget?: MemoryBudget;
+  /** The budget for what requests need beyond their frames. See `RequestCost`. */
+  readonly requestMemory?: FairShare;
   /** Buffers for reassembling frames. Without a pool, each frame gets newly allocated memory. */
   readonly buffers?: BufferPool;
   /** The session factories are called on the first frame of their protocol. */
@@ -77,6 +83,7 @@ interface QueuedReply {
   readonly session: ProtocolSession;
   readonly slices: readonly Uint8Array[];
   readonly heldBytes: number;
+  readonly cost: RequestCost;
 }
 
 /**
@@ -216,9 +223,10 @@ export class BinaryConnection {
   }
 
   /** A certificate authenticates the client before its first request, and SASL at the end of a request. */
-  #noteAuthentication(): void {
-    if (this.#hasAuthenticated || this.#isUnauthenticated()) return;
+  #noteAuthentication(session: ProtocolSession): void {
+    if (this.#hasAuthenticated || this.#isClosed || this.#isUnauthenticated()) return;
     this.#hasAuthenticated = true;
+    this.#share.setOwner(session.owner ?? null);
     this.#onAuthenticated();
   }
 
@@ -260,6 +268,7 @@ export class BinaryConnection {
             this.#isUnauthenticated() && this.#share.isUnderLoad && this.#abortIfOverAuthLimit(this.#decoder.heldBytes)
           ) return;
           this.#hold();
+          if (this.#share.isOverdrawn) return this.abort(OVERDRAWN_REASON);
           break;
         }
         if (isFrameError(body)) {
@@ -270,6 +279,7 @@ export class BinaryConnection {
         if (this.#throttleLeftMs() > 0) await this.#waitForThrottle();
         if (this.#isEnding) return;
         this.#start(body, this.#decoder.refCount);
+        if (this.#share.isOverdrawn) return this.abort(OVERDRAWN_REASON);
         if (this.#isFull()) await this.#waitForCapacity();
         if (this.#isEnding) return;
       }
@@ -298,9 +308,9 @@ export class BinaryConnection {
     return chunk;
   }
 
-  /** Reports current memory use to the budget. A closed connection uses none. */
+  /** Reports current memory use to the budget. The requests of a closed connection count until they complete. */
   #hold(): void {
-    if (this.#isClosed) return this.#share.hold(0, 0);
+    if (this.#isClosed) return this.#share.close(this.#heldBytes - this.#replyBytes);
     this.#share.hold(this.#heldBytes - this.#replyBytes + this.#decoder.heldBytes, this.#replyBytes);
   }
 
@@ -339,16 +349,20 @@ export class BinaryConnection {
   /** Dispatches a frame to the session of its protocol. */
   #start(body: Uint8Array, refCount: RefCount | null): void {
     const session = this.#sessionFor(frameType(body));
-    this.#noteAuthentication();
+    this.#noteAuthentication(session);
     this.#requestsInFlight += 1;
     this.#heldBytes += body.length;
     this.#hold();
-    const reply = session.handle(body, refCount);
+    const { requestMemory } = this.#options;
+    const cost = session.isSignedIn === false
+      ? new RequestCost(requestMemory, UNAUTHENTICATED_OWNER, LIMITS.authRequestCostBytesMax)
+      : new RequestCost(requestMemory, session.owner);
+    const reply = session.handle(body, refCount, cost);
     if (session.repliesInOrder === true) {
       const before = this.#lastInOrder;
-      this.#lastInOrder = this.#finishRequest(session, reply, body.length, before);
+      this.#lastInOrder = this.#finishRequest(session, reply, body.length, cost, before);
     } else {
-      void this.#finishRequest(session, reply, body.length, null);
+      void this.#finishRequest(session, reply, body.length, cost, null);
     }
   }
 
@@ -363,6 +377,7 @@ export class BinaryConnection {
     session: ProtocolSession,
     reply: Promise<readonly Uint8Array[] | null>,
     requestBytes: number,
+    cost: RequestCost,
     before: Promise<void> | null,
   ): Promise<void> {
     let slices: readonly Uint8Array[] | null = null;
@@ -377,7 +392,7 @@ export class BinaryConnection {
         this.#closeAfterFailure(thrown);
       }
     }
-    this.#noteAuthentication();
+    this.#noteAuthentication(session);
     this.#requestsInFlight -= 1;
     this.#heldBytes -= requestBytes;
     // After a request without a response, the client would match the next response to the wrong request.
@@ -386,8 +401,10 @@ export class BinaryConnection {
       for (const slice of slices) heldBytes += slice.length;
       this.#heldBytes += heldBytes;
       this.#replyBytes += heldBytes;
-      this.#replies.push({ session, slices, heldBytes });
+      this.#replies.push({ session, slices, heldBytes, cost });
       if (!this.#isWriting) void this.#writeReplies();
+    } else {
+      cost.release();
     }
     if (session.hasFailedAuthentication === true) this.finish();
     this.#hold();
@@ -412,15 +429,17 @@ export class BinaryConnection {
     this.#isWriting = true;
     // Yield once so that responses that complete in the same tick are written together.
     await undefined;
+    let replies: readonly QueuedReply[] = [];
     try {
       while (this.#replies.length > 0) {
-        const replies = this.#replies.splice(0);
+        replies = this.#replies.splice(0);
         for (const group of writesOf(replies)) {
           this.#writeStartMs = this.#options.clock.monotonicMs();
           await this.#connection.write(group);
         }
         this.#lastActiveMs = this.#options.clock.monotonicMs();
-        for (const { session, slices, heldBytes } of replies) {
+        for (const { session, slices, heldBytes, cost } of replies) {
+          cost.release();
           this.#heldBytes -= heldBytes;
           this.#replyBytes -= heldBytes;
           session.onSent?.(slices);
@@ -429,6 +448,7 @@ export class BinaryConnection {
         this.#resumeReading?.();
       }
     } catch (thrown) {
+      for (const { cost } of replies) cost.release();
       this.#abort(describe(thrown), "info");
     }
     this.#writeStartMs = -1;
@@ -449,8 +469,8 @@ export class BinaryConnection {
     if (this.#grpc !== null) return this.#grpc.abort(reason, level);
     this.#isClosed = true;
     if (level !== null) this.#options.log(level, `Closed connection from ${this.#connection.peer}: ${reason}`);
-    this.#replies.length = 0;
-    this.#share.close();
+    for (const { cost } of this.#replies.splice(0)) cost.release();
+    this.#hold();
     this.#connection.close({ abort: true });
     this.finish();
     this.#resolveClosed();

@@ -3,7 +3,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import type { GrpcMemory, GrpcSession } from "../protocols/grpc/grpc_session.ts";
-import type { BudgetShare } from "./memory_budget.ts";
+import { type BudgetShare, OVERDRAWN_REASON } from "./memory_budget.ts";
 
 /** The callbacks and memory accounting that a connection provides to its session. */
 export interface GrpcSessionHooks {
@@ -83,7 +83,7 @@ export class GrpcConnection {
         this.#session.receive(chunk);
         this.#connection.recycle(chunk);
         if (this.#session.isUnauthenticated) this.#limitUnauthenticated();
-        else this.#options.onAuthenticated();
+        else this.#limitAuthenticated();
         this.#write();
         while (this.#session.unsentBytes > LIMITS.http2UnsentBytesMax && !this.#isClosed) {
           await new Promise<void>((resolve) => this.#resumeReading = resolve);
@@ -144,6 +144,14 @@ export class GrpcConnection {
     if (heldBytes > bytesMax) {
       this.abort(`an unauthenticated client used ${heldBytes} bytes of memory; the limit is ${bytesMax}`, "warn");
     }
+  }
+
+  #limitAuthenticated(): void {
+    if (this.#isClosed) return;
+    const { share, onAuthenticated } = this.#options;
+    onAuthenticated();
+    share.setOwner(this.#session.owner);
+    if (share.isOverdrawn) this.abort(OVERDRAWN_REASON, "warn");
   }
 
   #write(): void {

@@ -18,6 +18,7 @@ import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { strayDirectoryMessage } from "../partitions/replica_reconciler.ts";
 import type { OpenReport } from "../partitions/topic_registry.ts";
 import { Authenticator, bearerToken, type RequestAuthenticator } from "../broker/authenticator.ts";
+import { createRequestMemory } from "../broker/request_cost.ts";
 import { SaslSession } from "../broker/sasl_session.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
@@ -235,6 +236,7 @@ class ServerParts implements Server {
   readonly #settings: Settings;
   readonly #hooks: ServerHooks;
   readonly #budget: MemoryBudget;
+  readonly #requestMemory = createRequestMemory();
   readonly #authenticator: Authenticator;
   readonly #kafkaAuthenticator: Authenticator;
   readonly #diskTimes: DiskLatencies;
@@ -413,6 +415,7 @@ class ServerParts implements Server {
       clock,
       log,
       budget,
+      requestMemory: this.#requestMemory,
       authRequired: this.#authenticator.requiresCredentials,
       buffers,
       address,
@@ -445,6 +448,7 @@ class ServerParts implements Server {
           requestTimes: this.#requestTimes,
           onInternalError,
           onUnread,
+          requestMemory: this.#requestMemory,
           ...hooks,
           peer,
           certificateName: tls?.certificateName ?? null,
@@ -465,6 +469,7 @@ class ServerParts implements Server {
       random,
       compression,
       sharedMemory: this.#budget.responses,
+      requestMemory: this.#requestMemory,
       isLoopback: isLoopbackHost(host),
       advertisedHosts: advertise === undefined ? [] : [advertise.host],
       durability: memory ? "memory" : durability,

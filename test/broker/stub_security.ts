@@ -8,6 +8,7 @@ const disabled = (): Promise<never> =>
 
 export const NO_SECURITY: SecurityApi = {
   allowed: (operations) => operations,
+  authorize: () => {},
   acls: () => ({ acls: [], aclsEnforced: false }),
   createAcls: disabled,
   deleteAcls: disabled,

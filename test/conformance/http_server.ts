@@ -508,6 +508,33 @@ export function describeHttpServer(name: string, server: HttpServerUnderTest): v
     }
   }, { connectionsMax: 2 });
 
+  if (server.countsConnections) {
+    scenario(
+      "the oldest unauthenticated connection is evicted, and an authenticated one is not",
+      (request, context) => {
+        if (request.url.endsWith("/login")) context.onAuthenticated?.();
+        return new Response(`served ${new URL(request.url).pathname}`);
+      },
+      async (connect) => {
+        const get = async (client: RawClient, path: string): Promise<RawClient> => {
+          client.send(`GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+          await client.until(`served ${path}`);
+          return client;
+        };
+        const [known, oldest, second] = [
+          await get(connect(), "/login"),
+          await get(connect(), "/a"),
+          await get(connect(), "/b"),
+        ];
+        await get(connect(), "/c");
+        await oldest.closed;
+        await get(known, "/again");
+        await get(second, "/again");
+      },
+      { unauthenticatedConnectionsMax: 2, headerMsMax: 2 * HANG_MS_MAX, idleMsMax: 2 * HANG_MS_MAX },
+    );
+  }
+
   test(`${name}: listen() fails with address_in_use for an occupied port`, async () => {
     const first = await server.httpServer.listen({ host: "127.0.0.1", port: 0 }, echo, OPTIONS);
     await assert.rejects(server.httpServer.listen(first.address, echo, OPTIONS), { code: "address_in_use" });

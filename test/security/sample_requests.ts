@@ -137,7 +137,7 @@ function hasDenial(response: unknown): boolean {
 
 const MEMBER = { group: "orders", memberId: "m", generation: 1 };
 
-const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
+export const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   hello: { versions: [1], client: "test" },
   ping: {},
   produce: { topic: "orders", records: [{ key: "a", value: "a" }] },
@@ -222,7 +222,7 @@ export async function sendGrpc(view: BrokerApi, path: string): Promise<string> {
 
 // -- HTTP -------------------------------------------------------------------------------------------------------------
 
-const HTTP_BODIES: Readonly<Record<string, unknown>> = {
+export const HTTP_BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics/:topic/records": { key: "a", value: "a" },
   "POST /v1/topics/:topic/raw": "a",
   "PUT /v1/topics/:topic": {},

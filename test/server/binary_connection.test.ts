@@ -4,7 +4,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { encodeFrame, readFrame } from "../../src/protocols/native/wire/frame.ts";
 import { BinaryConnection, type ConnectionLimits, type ProtocolSession } from "../../src/server/binary_connection.ts";
 import { MemoryBudget } from "../../src/server/memory_budget.ts";
-import { BinaryListener } from "../../src/server/binary_listener.ts";
+import { BinaryListener, type BinaryListenerOptions } from "../../src/server/binary_listener.ts";
 import type { Connection, Network } from "../../src/platform/network.ts";
 import { FakeConnection, ManualClock, turns } from "./fake_connection.ts";
 
@@ -386,7 +386,11 @@ function fakeNetwork() {
   return { network, connect: (connection: Connection) => accept(connection), isListening: () => isListening };
 }
 
-async function listen(connectionsMax = 10, connectionsPerIpMax = connectionsMax) {
+async function listen(
+  connectionsMax = 10,
+  connectionsPerIpMax = connectionsMax,
+  more: Partial<BinaryListenerOptions> = {},
+) {
   const { network, connect, isListening } = fakeNetwork();
   const clock = new ManualClock();
   const session = new HeldSession();
@@ -397,6 +401,7 @@ async function listen(connectionsMax = 10, connectionsPerIpMax = connectionsMax)
     address: { host: "127.0.0.1", port: 9092 },
     connectionsMax,
     connectionsPerIpMax,
+    ...more,
     openNativeSession: () => session,
     openKafkaSession: () => session,
     log: (level, message) => lines.push(`${level} ${message}`),
@@ -466,6 +471,10 @@ test("BinaryConnection releases its memory on close, and can close while waiting
   await second.done;
   first.served.abort("the test says so");
   await first.done;
+  // The request of the closed connection is still running, and still refers to its frame.
+  equal(budget.heldBytes, 1_006);
+  first.session.respond(1);
+  await turns();
   equal(budget.heldBytes, 0);
 });
 
@@ -500,6 +509,49 @@ test("BinaryListener counts its connections and rejects those above the limit", 
   await turns();
   equal(listener.activeConnections, 1);
   equal(open().closed, "no");
+});
+
+test("BinaryListener evicts unauthenticated connections, when their pool or the listener is full", async () => {
+  const { session, lines, open } = await listen(4, 10, { authRequired: true, unauthenticatedConnectionsMax: 2 });
+  Object.assign(session, { isSignedIn: true });
+  const signIn = async (): Promise<FakeConnection> => {
+    const connection = open();
+    connection.send(request(1));
+    await turns();
+    return connection;
+  };
+  const known = await signIn();
+  const silent = [open(), open(), open()];
+  await turns();
+  deepEqual([known, ...silent].map(({ closed }) => closed), ["no", "aborted", "no", "no"]);
+  const later = [await signIn(), await signIn(), await signIn()];
+  deepEqual([known, ...later, ...silent].map(({ closed }) => closed === "no"), [
+    true,
+    true,
+    true,
+    true,
+    false,
+    false,
+    false,
+  ]);
+  deepEqual(lines, ["warn Evicting unauthenticated connections: 2 are open"]);
+  equal(open().closed, "aborted");
+});
+
+test("MemoryBudget pauses and then closes only the connections of a principal that exceeds its share", async () => {
+  const budget = new MemoryBudget(new ManualClock(), 1_000_000, 500_000, 10_000);
+  const send = async (owner: string, payloadBytes: number) => {
+    const client = serve({}, { budget });
+    Object.assign(client.session, { owner });
+    client.connection.send(request(1, 0x5308, payloadBytes));
+    await turns();
+    return client;
+  };
+  const [paused, closed, other] = [await send("a", 15_000), await send("a", 15_000), await send("b", 1)];
+  deepEqual([paused.served.isReading, closed.connection.closed, other.served.isReading], [false, "aborted", true]);
+  for (const { session } of [paused, closed, other]) session.respond(1);
+  await turns();
+  deepEqual([paused.served.isReading, budget.heldBytes], [true, 0]);
 });
 
 test("BinaryListener limits the connections per address", async () => {

@@ -23,6 +23,13 @@ export const SECURITY_OPERATIONS = {
       operations.filter((each) => caller.allows(each, resource, name)),
   }),
 
+  /** Throws the error that a denied operation would, so that a request can be rejected before its body is read. */
+  authorize: syncOperation({
+    handle: (_node: BrokerNode, _operation: AclOperation, _resource: Resource, _name: string): void => {},
+    acl: (caller, [operation, resource, name]) => caller.authorize(operation, resource, name),
+    route: "local",
+  }),
+
   /** The caller's own quota on this node. */
   quota: property({
     handle: (): ClientQuota => UNLIMITED,

@@ -1,4 +1,5 @@
 import { asSentinelError, ERRORS, type SentinelError } from "../../base/errors.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
 import { grpcMethod } from "./grpc_method.ts";
 import type { MessageInput } from "./protobuf/message_type.ts";
@@ -10,7 +11,9 @@ const UNKNOWN_SERVER_ERROR = -1;
 /** Returns the brokers and the requested topics, or all topics. A topic that cannot be described carries an error. */
 export const fetchMetadata = grpcMethod(
   SENTINEL_FILE.service.methods.FetchMetadata,
-  async (request, { broker }, reply) => {
+  async (request, { broker, cost }, reply) => {
+    // Each name can be quoted twice in its error.
+    cost.add(request.topics.reduce((sum, name) => sum + LIMITS.requestItemBytes + 6 * name.length, 0));
     const names = request.topics.length === 0 ? broker.topicNames() : [...new Set(request.topics)].sort();
     await broker.refreshIfUnknown(names);
     const cluster = broker.describeCluster();

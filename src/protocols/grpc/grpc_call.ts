@@ -1,5 +1,7 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { ownerOfClient } from "../../broker/dispatcher.ts";
+import { RequestCost, UNAUTHENTICATED_OWNER } from "../../broker/request_cost.ts";
 import { runWithinQuota } from "../../security/quotas.ts";
 import type { Cancelable } from "../../base/async.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
@@ -44,6 +46,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
   readonly clock: GrpcServices["clock"];
   readonly compression: GrpcServices["compression"];
   readonly metadata: ReadonlyMap<string, string>;
+  readonly cost: RequestCost;
   readonly #services: GrpcServices;
   readonly #stream: Http2Stream;
   readonly #host: CallHost;
@@ -89,6 +92,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#method = method;
     this.#host = host;
     const isPublic = isPublicPath(metadata.get(":path") ?? "");
+    this.cost = new RequestCost(services.requestMemory, isPublic ? UNAUTHENTICATED_OWNER : ownerOfClient(this.broker));
     this.#messageBytesMax = isPublic ? LIMITS.grpcOpenMessageBytesMax : LIMITS.grpcMessageBytesMax;
     this.#assembler = new MessageAssembler(this.#messageBytesMax);
     this.#reportMemory();
@@ -264,6 +268,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     } catch (thrown) {
       this.fail(asSentinelError(thrown));
     }
+    this.cost.release();
     this.#isWorking = false;
     this.#requestBytes = 0;
     this.#reportMemory();
@@ -278,7 +283,10 @@ export class GrpcCall implements StreamReceiver, CallContext {
         `unsupported message encoding ${encoding}; only gzip is supported`,
       );
     }
+    // The input waits for its turn even if the connection closes, which releases the connection's share of memory.
+    this.cost.add(bytes.length);
     const decompressed = await this.compression.decompress("gzip", bytes, this.#messageBytesMax);
+    this.cost.add(decompressed.length);
     // A few kilobytes can decompress to megabytes, which flow control does not account for.
     if (this.#host.isMemoryFull) throw new SentinelError("overloaded", "request memory limit reached");
     this.#requestBytes += decompressed.length;

@@ -1,7 +1,9 @@
 /** The interface that gRPC methods implement, and the call context that they receive. */
 import { SentinelError } from "../../base/errors.ts";
+import type { FairShare } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RequestAuthenticator } from "../../broker/authenticator.ts";
+import type { RequestCost } from "../../broker/request_cost.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Cancelable } from "../../base/async.ts";
 import type { RequestLatencies } from "../../metrics/request_latencies.ts";
@@ -15,6 +17,8 @@ import { framedMessage } from "./message_assembler.ts";
 export interface GrpcServices extends RequestAuthenticator {
   readonly clock: Clock;
   readonly compression: Compression;
+  /** The budget for decompressed and decoded messages. See `RequestCost`. */
+  readonly requestMemory?: FairShare;
   readonly requestTimes?: RequestLatencies;
   /** Called for every internal error (a bug in the broker). */
   readonly onInternalError?: (error: SentinelError) => void;
@@ -28,6 +32,8 @@ export interface GrpcServices extends RequestAuthenticator {
 export interface CallContext extends GrpcServices {
   /** Request metadata by lowercase name. The last value of a repeated name wins. */
   readonly metadata: ReadonlyMap<string, string>;
+  /** The memory of the request message that is being handled. */
+  readonly cost: RequestCost;
   /** Whether the call has ended, for example by cancellation, deadline or broker shutdown. */
   readonly isOver: boolean;
   /** Sends the response headers before the first message is available. */
@@ -74,7 +80,11 @@ export function grpcMethod<Request extends FieldTable, Reply extends FieldTable>
     async handle(bytes, call) {
       const request = readMessage(type.request, bytes, LIMITS.produceRecordsMax);
       if (isMessageError(request)) throw new SentinelError("invalid_request", request.decodeError);
-      await handle(request, call, (value) => call.send(framedMessage(type.reply, value)));
+      await handle(request, call, (value) => {
+        const framed = framedMessage(type.reply, value);
+        call.cost.respond(framed.length);
+        return call.send(framed);
+      });
     },
   };
 }

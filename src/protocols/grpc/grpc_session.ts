@@ -1,5 +1,7 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { ownerOfClient } from "../../broker/dispatcher.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
 import { type GrpcServices, isPublicPath } from "./grpc_method.ts";
@@ -63,6 +65,7 @@ export class GrpcSession implements CallHost {
   #waiting: (() => void)[] = [];
   #isAwaitingCapacity = false;
   #hasAuthenticated = false;
+  #owner: Owner = null;
 
   constructor(options: GrpcSessionOptions) {
     this.#options = options;
@@ -83,6 +86,11 @@ export class GrpcSession implements CallHost {
   /** Whether authentication is required and no call has presented valid credentials yet. */
   get isUnauthenticated(): boolean {
     return this.#options.brokerFor !== undefined && !this.#hasAuthenticated;
+  }
+
+  /** The principal of the latest authenticated call, which is charged for the connection's buffers. */
+  get owner(): Owner {
+    return this.#owner;
   }
 
   get readMemory(): ReadMemory {
@@ -223,6 +231,7 @@ export class GrpcSession implements CallHost {
     const authorization = metadata.get("authorization") ?? null;
     const broker = brokerFor({ authorization, certificateName, peer });
     this.#hasAuthenticated = true;
+    this.#owner = ownerOfClient(broker);
     return { ...this.#options, broker };
   }
 

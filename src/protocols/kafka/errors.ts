@@ -50,3 +50,14 @@ export function repeated<Value>(values: Iterable<Value>): Set<Value> {
   for (const value of values) (seen.has(value) ? duplicates : seen).add(value);
   return duplicates;
 }
+
+/**
+ * Drops the items whose key occurs again, so that repeating an item cannot multiply the response. As in Kafka's maps, a
+ * key keeps its first position and its last item.
+ */
+export function withoutRepeats<Item>(items: readonly Item[], keyOf: (item: Item) => unknown): readonly Item[] {
+  if (items.length < 2) return items;
+  const byKey = new Map<unknown, Item>();
+  for (const item of items) byKey.set(keyOf(item), item);
+  return byKey.size === items.length ? items : [...byKey.values()];
+}

@@ -2,6 +2,7 @@ import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
+import { withoutRepeats } from "./errors.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
 import type { FetchRequest } from "./wire/messages/fetch.ts";
 
@@ -88,24 +89,27 @@ export class FetchSessions {
     return this.#partitionCount;
   }
 
-  /** Resolves the partitions to read, and creates, updates or closes the request's session. */
-  plan(request: FetchRequest, usesIds: boolean): FetchPlan | FetchPlanError {
+  /**
+   * Resolves the partitions to read, and creates, updates or closes the request's session. A session outlives its
+   * connection, so a request gets none unless `mayCache`: the caller must be authorized for all of its topics.
+   */
+  plan(request: FetchRequest, usesIds: boolean, mayCache: boolean): FetchPlan | FetchPlanError {
     const { sessionId, sessionEpoch } = request;
     if (sessionEpoch === EPOCH_FINAL || sessionEpoch === EPOCH_INITIAL) {
       const previous = this.#sessions.get(sessionId);
       if (previous !== undefined) this.#remove(previous);
       const targets = targetsOf(request);
-      const session = sessionEpoch === EPOCH_INITIAL ? this.#open(targets, usesIds) : null;
+      const session = sessionEpoch === EPOCH_INITIAL && mayCache ? this.#open(targets, usesIds) : null;
       return { session, isIncremental: false, targets };
     }
     const session = this.#sessions.get(sessionId);
     if (session === undefined) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
     if (session.usesIds !== usesIds) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_TOPIC_ID_ERROR };
     if (session.epoch !== sessionEpoch) return { errorCode: KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH };
-    return this.#continue(session, request);
+    return this.#continue(session, request, mayCache);
   }
 
-  #continue(session: FetchSession, request: FetchRequest): FetchPlan {
+  #continue(session: FetchSession, request: FetchRequest, mayCache: boolean): FetchPlan {
     session.epoch = session.epoch === EPOCH_MAX ? 1 : session.epoch + 1;
     session.lastUsedMs = this.#options.clock.monotonicMs();
     this.#sessions.delete(session.id);
@@ -119,8 +123,8 @@ export class FetchSessions {
       session.partitions.set(key, { ...target, lastSent: session.partitions.get(key)?.lastSent ?? unsentOffsets() });
     }
     this.#partitionCount += session.partitions.size - before;
-    if (session.partitions.size === 0 || this.#partitionCount > this.#partitionsMax) {
-      // The session is empty or the cache is over its limit. Send a final full response and close the session.
+    if (!mayCache || session.partitions.size === 0 || this.#partitionCount > this.#partitionsMax) {
+      // Send a final full response and close the session.
       const targets = [...session.partitions.values()];
       this.#remove(session);
       return { session: null, isIncremental: false, targets };
@@ -204,10 +208,12 @@ export function updateSessionPartition(
   return isNew;
 }
 
-function targetsOf({ topics }: FetchRequest): FetchTarget[] {
-  return topics.flatMap(({ topic, topicId, partitions }) =>
+/** Returns the partitions that a request lists, each once. */
+export function targetsOf({ topics }: FetchRequest): readonly FetchTarget[] {
+  const targets = topics.flatMap(({ topic, topicId, partitions }) =>
     partitions.map((requested) => ({ topic, topicId, requested }))
   );
+  return withoutRepeats(targets, ({ topic, topicId, requested }) => keyOf(topic, topicId, requested.partition));
 }
 
 function unsentOffsets(): SentOffsets {

@@ -5,6 +5,7 @@ import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { QuotaKey } from "../../base/quota.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
+import type { RequestCost } from "../../broker/request_cost.ts";
 import type { SaslSession } from "../../broker/sasl_session.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
 import type { RequestLatencies } from "../../metrics/request_latencies.ts";
@@ -50,6 +51,8 @@ export interface RequestContext extends KafkaServices {
    * Releases a buffer that the response points into, after the response is sent. An unsent response never releases it.
    */
   releaseWhenSent(refCount: RefCount): void;
+  /** Already charged for the request's items. A handler that works on more items than it lists must add them. */
+  readonly cost: RequestCost;
   /** `host:port` of the client. */
   readonly peer: string;
   /** The APIs and versions that ApiVersions advertises on this connection. */
@@ -108,6 +111,8 @@ export interface HandlerOptions<Q, A> {
    * into the buffer at that time holds its own reference. Defaults to false, in which case the buffer is never reused.
    */
   readonly releasesBuffer?: boolean;
+  /** Whether the handler reserves the memory of its response from `readMemory`, so that it is not charged again. */
+  readonly reservesResponse?: boolean;
 }
 
 /** A handler with its request and response types erased. */
@@ -117,6 +122,7 @@ export interface KafkaHandler {
   readonly advertised: VersionRange;
   readonly pipelined: boolean;
   readonly releasesBuffer: boolean;
+  readonly reservesResponse: boolean;
   readonly quota: QuotaKey | null;
   handle(request: object, context: RequestContext): HandlerResult<object> | Promise<HandlerResult<object>>;
   fail(request: object, error: ApiError, context: RequestContext): HandlerResult<object>;
@@ -134,6 +140,7 @@ export function defineHandler<Q extends AnySchema, A extends AnySchema>(
     advertised: options.advertised ?? versions,
     pipelined: options.pipelined ?? false,
     releasesBuffer: options.releasesBuffer ?? false,
+    reservesResponse: options.reservesResponse ?? false,
     quota: options.quota ?? null,
     // The casts are safe because the session decodes each request with this API's schema.
     handle: (request, context) => options.handle(request as MessageValue<Q>, context) as HandlerResult<object>,

@@ -1,8 +1,10 @@
 import type { Cancelable } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
+import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { QuotaKey } from "../../base/quota.ts";
-import { ClientIdCache } from "../../broker/dispatcher.ts";
+import { ClientIdCache, ownerOfClient } from "../../broker/dispatcher.ts";
+import { RequestCost } from "../../broker/request_cost.ts";
 import type { ClientQuota } from "../../security/quotas.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
 import { isSchemaError } from "../../schema/message_schema.ts";
@@ -38,6 +40,7 @@ interface AdmittedRequest {
   readonly body: Uint8Array;
   /** The reference count of the buffer that holds `body`. */
   readonly refCount: RefCount | null;
+  readonly cost: RequestCost;
 }
 
 interface QueuedRequest {
@@ -89,6 +92,10 @@ export class KafkaSession {
     return this.#services.saslSession?.hasFailed === true;
   }
 
+  get owner(): Owner {
+    return ownerOfClient(this.#services.saslSession?.broker ?? this.#services.broker);
+  }
+
   /** The time (monotonic clock) until which the client is throttled for exceeding a quota. */
   get pausedUntilMs(): number {
     return this.#pausedUntilMs;
@@ -98,8 +105,8 @@ export class KafkaSession {
    * Resolves to the response, or to null if the request has none. Rejects in the cases where Kafka closes the
    * connection.
    */
-  handle(body: Uint8Array, refCount: RefCount | null = null): Promise<Reply> {
-    const request = this.#admit(body, refCount);
+  handle(body: Uint8Array, refCount: RefCount | null = null, cost = new RequestCost()): Promise<Reply> {
+    const request = this.#admit(body, refCount, cost);
     if (request instanceof SentinelError) return Promise.reject(request);
     if (this.#queue.length === 0 && this.#canStart(request)) return this.#start(request);
     return new Promise((resolve) => this.#queue.push({ request, resolve }));
@@ -118,7 +125,7 @@ export class KafkaSession {
   }
 
   /** Checks a request's API and version before it is queued. An unsupported request closes the connection. */
-  #admit(body: Uint8Array, refCount: RefCount | null): AdmittedRequest | SentinelError {
+  #admit(body: Uint8Array, refCount: RefCount | null, cost: RequestCost): AdmittedRequest | SentinelError {
     if (this.#rejection !== null) return this.#rejection;
     const key = readRequestKey(body);
     if (isSchemaError(key)) return this.#reject(key.error);
@@ -129,7 +136,7 @@ export class KafkaSession {
       return this.#reject(`${handler.api.name} request rejected: ${authError.message}`);
     }
     const isSupported = key.apiVersion >= handler.versions.min && key.apiVersion <= handler.versions.max;
-    if (isSupported || key.apiKey === apiVersionsApi.key) return { key, handler, body, refCount };
+    if (isSupported || key.apiKey === apiVersionsApi.key) return { key, handler, body, refCount, cost };
     return this.#reject(`Unsupported version ${key.apiVersion} of ${handler.api.name}`);
   }
 
@@ -158,15 +165,20 @@ export class KafkaSession {
     }
   }
 
-  async #respond({ key, handler, body, refCount }: AdmittedRequest): Promise<Reply> {
+  async #respond({ key, handler, body, refCount, cost }: AdmittedRequest): Promise<Reply> {
     const { apiVersion } = key;
     if (apiVersion < handler.versions.min || apiVersion > handler.versions.max) {
       return this.#unsupportedVersionResponse(key);
     }
     const request = readRequest(body, handler.api, apiVersion);
     if (isSchemaError(request)) throw this.#stop(request.error);
+    try {
+      cost.add(request.costBytes);
+    } catch (thrown) {
+      throw this.#stopOverBudget(handler, thrown);
+    }
     const sending: RefCount[] = [];
-    const context = this.#contextOf(apiVersion, request.clientId, refCount, sending);
+    const context = this.#contextOf(apiVersion, request.clientId, refCount, sending, cost);
     let reply: Reply | CloseConnection;
     const { clock, requestTimes } = this.#services;
     const startedMs = clock.monotonicMs();
@@ -183,6 +195,11 @@ export class KafkaSession {
     requestTimes?.record("kafka", handler.api.name, clock.monotonicMs() - startedMs);
     if (handler.releasesBuffer) refCount?.release();
     if (reply instanceof CloseConnection) throw this.#stop(reply.reason);
+    try {
+      cost.respond(reply === null || handler.reservesResponse ? 0 : reply.reduce((sum, { length }) => sum + length, 0));
+    } catch (thrown) {
+      throw this.#stopOverBudget(handler, thrown);
+    }
     if (reply !== null && sending.length > 0) this.#sending.set(reply, sending);
     return reply;
   }
@@ -201,6 +218,7 @@ export class KafkaSession {
     clientId: string | null,
     refCount: RefCount | null,
     sending: RefCount[],
+    cost: RequestCost,
   ): RequestContext {
     return {
       ...this.#services,
@@ -208,6 +226,7 @@ export class KafkaSession {
       apiVersion,
       clientId,
       refCount,
+      cost,
       releaseWhenSent: (held) => void sending.push(held),
       peer: this.#peer,
       apis: this.#registry.advertised,
@@ -250,6 +269,14 @@ export class KafkaSession {
   /** Rejects this request and all later ones. The connection closes after the earlier responses are sent. */
   #reject(reason: string): SentinelError {
     return this.#rejection ??= new SentinelError("invalid_request", reason);
+  }
+
+  /**
+   * Closes the connection because a request or response does not fit into memory. An error response would list every
+   * item again, and no error code is retriable in every API, whereas all clients reconnect and retry after a backoff.
+   */
+  #stopOverBudget({ api }: KafkaHandler, thrown: unknown): unknown {
+    return thrown instanceof SentinelError ? this.#stop(`${api.name} request rejected: ${thrown.message}`) : thrown;
   }
 
   /** Closes the connection because of a request that has already started. Queued requests are not started. */

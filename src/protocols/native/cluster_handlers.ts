@@ -2,7 +2,7 @@ import { SentinelError } from "../../base/errors.ts";
 import type { PartitionDescription } from "../../partitions/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { PROTOCOL_VERSIONS } from "./wire/message_types.ts";
-import { type Payload, readPayload } from "./wire/payload.ts";
+import { type Payload, readPayload, writePayload } from "./wire/payload.ts";
 import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/cluster_messages.ts";
 import {
   HELLO_LIMITS,
@@ -42,8 +42,11 @@ export async function handleHello(context: HandlerContext, payload: Uint8Array):
   } satisfies HelloReplyInput;
 }
 
-/** Returns the brokers and the requested topics, or all topics. An unknown topic is listed with an error. */
-export async function handleMetadata(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+/**
+ * Returns the brokers and the requested topics, or all topics. An unknown topic is listed with an error. The reply is
+ * encoded here, or the objects of all pipelined requests would exist at once before any of them is charged.
+ */
+export async function handleMetadata(context: HandlerContext, payload: Uint8Array): Promise<Uint8Array> {
   const { broker } = context;
   const request = readPayload(payload, metadataRequest);
   const names = request.topics === undefined ? broker.topicNames() : [...new Set(request.topics)].sort();
@@ -54,13 +57,15 @@ export async function handleMetadata(context: HandlerContext, payload: Uint8Arra
     return { name, partitions: topic.partitions.map(partitionMetadata) };
   });
   const cluster = broker.describeCluster();
-  return {
-    clusterId: cluster.clusterId,
-    controller: cluster.controller,
-    brokers: cluster.nodes.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
-    down: cluster.down.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
-    topics,
-  } satisfies MetadataReply;
+  return writePayload(
+    {
+      clusterId: cluster.clusterId,
+      controller: cluster.controller,
+      brokers: cluster.nodes.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
+      down: cluster.down.map(({ id, host, port, http, rack }) => ({ id, host, port, http, ...(rack && { rack }) })),
+      topics,
+    } satisfies MetadataReply,
+  );
 }
 
 /** Returns the partition fields that clients need to find the leader. */

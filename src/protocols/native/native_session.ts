@@ -1,9 +1,12 @@
 import { unreachable } from "../../base/assert.ts";
 import type { Cancelable } from "../../base/async.ts";
-import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, type ErrorCode, type FieldError, SentinelError } from "../../base/errors.ts";
+import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { ClientIdCache } from "../../broker/dispatcher.ts";
+import { ClientIdCache, ownerOfClient } from "../../broker/dispatcher.ts";
+import { RequestCost } from "../../broker/request_cost.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
+import { cborCostBytes } from "../../cbor/decode_cbor.ts";
 import { runWithinQuota } from "../../security/quotas.ts";
 import {
   handleBalance,
@@ -81,6 +84,8 @@ const UNREAD_CODES: ReadonlySet<ErrorCode> = new Set(["invalid_request", "unsupp
 
 /** Error messages may quote client input, so they are truncated to this length. */
 const MESSAGE_CHARS_MAX = 4_096;
+/** A compressed batch of a few bytes can contain thousands of invalid records, so a reply lists only this many. */
+const ERRORS_MAX = 100;
 
 /**
  * The native protocol (version 1) on one connection. Takes request bodies and returns reply frames as slices.
@@ -120,8 +125,16 @@ export class NativeSession {
     return this.#context.saslSession?.hasFailed === true;
   }
 
+  get owner(): Owner {
+    return ownerOfClient(this.#context.saslSession?.broker ?? this.#context.broker);
+  }
+
   /** Resolves to the reply frame. Never rejects: a failure becomes an error reply, and the connection stays open. */
-  async handle(body: Uint8Array, refCount: RefCount | null = null): Promise<readonly Uint8Array[]> {
+  async handle(
+    body: Uint8Array,
+    refCount: RefCount | null = null,
+    cost = new RequestCost(),
+  ): Promise<readonly Uint8Array[]> {
     const { type, correlationId, payload } = readFrame(body);
     try {
       const name = messageName(type);
@@ -130,15 +143,22 @@ export class NativeSession {
       }
       const authError = this.#context.saslSession?.broker.authorizer.authenticationError() ?? null;
       if (authError !== null && !PRE_AUTH_APIS.has(name)) throw authError;
+      // Records are not validated by a schema, and `PendingRecords` limits the objects that they become.
+      if (name !== "produce") cost.add(cborCostBytes(payload));
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();
       const { quota } = this.#context.broker.security;
       const task = () => this.#dispatch(name, payload, refCount);
       const reply = await (PRE_AUTH_APIS.has(name) ? task() : runWithinQuota(quota, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
-      return quota.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
+      const encoded = quota.work(() => writePayload(reply));
+      // A fetch reserves its own memory, and an acknowledgment must not be dropped.
+      if (name === "produce") cost.set(encoded.length);
+      else cost.respond(name === "fetch" ? 0 : encoded.length);
+      return encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, encoded);
     } catch (thrown) {
       const error = asSentinelError(thrown);
+      cost.release();
       if (error.code === "internal") this.#context.onInternalError?.(error);
       if (UNREAD_CODES.has(error.code)) this.#context.onUnread?.();
       return encodeErrorReply(correlationId, error);
@@ -280,6 +300,11 @@ export class NativeSession {
   }
 }
 
+function truncated({ pointer, detail }: FieldError): Payload {
+  const limit = (text: string): string => text.slice(0, MESSAGE_CHARS_MAX).toWellFormed();
+  return { pointer: limit(pointer), detail: limit(detail) };
+}
+
 function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Array[] {
   const { kafkaError, retryable } = error.definition;
   // Truncation can split a surrogate pair, and a lone surrogate is not valid CBOR text.
@@ -289,7 +314,7 @@ function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Arr
     message,
     kafkaError,
     retryable,
-    ...(error.errors.length === 0 ? {} : { errors: error.errors.map(({ pointer, detail }) => ({ pointer, detail })) }),
+    ...(error.errors.length === 0 ? {} : { errors: error.errors.slice(0, ERRORS_MAX).map(truncated) }),
     ...(Object.keys(error.details).length === 0 ? {} : { details: error.details }),
   });
   return encodeFrame(ERROR_REPLY, correlationId, payload);

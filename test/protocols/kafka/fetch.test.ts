@@ -101,23 +101,17 @@ test("Fetch returns the first batch regardless of size limits, and omits later b
 
 test("Fetch reports per-partition errors without offsets and still serves the other partitions", async () => {
   await using kafka = await open();
-  const responses = await fetchPartitions(
-    kafka,
-    request([
-      { fetchOffset: 4 },
-      { fetchOffset: -1 },
-      { partition: 9 },
-      { currentLeaderEpoch: 1 },
-      { currentLeaderEpoch: 0, fetchOffset: 3 },
-    ]),
-  );
-  deepEqual(responses.map(({ errorCode, highWatermark }) => [errorCode, highWatermark]), [
-    [1, -1],
-    [1, -1],
-    [3, -1],
-    [75, -1],
-    [0, 3],
-  ]);
+  for (
+    const [partition, expected] of [
+      [{ fetchOffset: 4 }, [1, -1]],
+      [{ fetchOffset: -1 }, [1, -1]],
+      [{ currentLeaderEpoch: 1 }, [75, -1]],
+      [{ currentLeaderEpoch: 0, fetchOffset: 3 }, [0, 3]],
+    ] as const
+  ) {
+    const responses = await fetchPartitions(kafka, request([{ partition: 9 }, partition]));
+    deepEqual(responses.map(({ errorCode, highWatermark }) => [errorCode, highWatermark]), [[3, -1], expected]);
+  }
   const [missing] = await fetchPartitions(kafka, request([{}], {}, "missing"));
   equal(missing!.errorCode, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
 });

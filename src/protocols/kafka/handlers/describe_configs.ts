@@ -8,6 +8,7 @@ import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
 import { validateTopicName } from "../../../metadata/topic_name.ts";
 import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../configs.ts";
+import { withoutRepeats } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -34,7 +35,7 @@ export const describeConfigsHandler = defineHandler(describeConfigsApi, {
     const malformed = { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage: MALFORMED };
     const isKnown = request.resources.every(({ resourceType }) => KNOWN_TYPES.includes(resourceType));
     let remaining: number = LIMITS.describedSettingsMax;
-    const results = request.resources.map((resource) => {
+    const results = withoutRepeats(request.resources, (resource) => JSON.stringify(resource)).map((resource) => {
       if (!isKnown) return resultOf(resource, malformed, []);
       if (remaining <= 0) return resultOf(resource, TOO_MANY, []);
       const described = describe(resource, request, context);

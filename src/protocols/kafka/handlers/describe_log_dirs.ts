@@ -29,7 +29,9 @@ export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
 function topicsOf(requested: DescribeLogDirsRequest["topics"], broker: BrokerApi): TopicResult[] {
   const wanted = new Map<string, Set<number>>();
   for (const { topic, partitions } of requested ?? []) {
-    wanted.set(topic, new Set([...wanted.get(topic) ?? [], ...partitions]));
+    const indexes = wanted.get(topic) ?? new Set();
+    for (const partition of partitions) indexes.add(partition);
+    wanted.set(topic, indexes);
   }
   const topics: TopicResult[] = [];
   for (const [name, replicas] of broker.describeLocalReplicas(requested === null ? null : [...wanted.keys()])) {

@@ -8,6 +8,7 @@ import {
   type FetchSession,
   type FetchTarget,
   isFetchPlanError,
+  targetsOf,
   updateSessionPartition,
 } from "../fetch_sessions.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
@@ -27,6 +28,7 @@ const NO_RECORDS = new Uint8Array(0);
 /** Fetch (API 1). Returns complete record batches as views of the log's cache or read buffers, without copying them. */
 export const fetchHandler = defineHandler(fetchApi, {
   quota: "consumer_byte_rate",
+  reservesResponse: true,
   handle(request, context) {
     if (isFollower(request)) {
       return failAll(request, {
@@ -36,6 +38,9 @@ export const fetchHandler = defineHandler(fetchApi, {
     }
     const plan = planOf(request, context);
     if (isFetchPlanError(plan)) return { errorCode: plan.errorCode, responses: [] };
+    // A request of a few bytes reads all partitions of its session.
+    const listed = request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    context.cost.add(Math.max(0, plan.targets.length - listed) * LIMITS.requestItemBytes);
     if (context.broker.security.quota.throttleTimeMs("consumer_byte_rate") === 0) {
       return fetchPlanned(request, plan, context);
     }
@@ -49,13 +54,21 @@ function isFollower({ replicaId, replicaState }: FetchRequest): boolean {
   return replicaId >= 0 || replicaState.replicaId >= 0;
 }
 
-function planOf(request: FetchRequest, { fetchSessions, apiVersion }: RequestContext): FetchPlan | FetchPlanError {
-  if (fetchSessions !== undefined) return fetchSessions.plan(request, apiVersion >= TOPIC_ID_VERSION);
+function planOf(
+  request: FetchRequest,
+  { fetchSessions, apiVersion, broker }: RequestContext,
+): FetchPlan | FetchPlanError {
+  const usesIds = apiVersion >= TOPIC_ID_VERSION;
+  const mayCache = ({ topic, topicId }: FetchRequest["topics"][number]): boolean => {
+    const name = usesIds ? broker.topicNameById(topicId) : topic;
+    return name !== null && name.length <= LIMITS.topicNameCharsMax &&
+      broker.security.allowed(["read"], "topic", name).length > 0;
+  };
+  if (fetchSessions !== undefined) {
+    return fetchSessions.plan(request, usesIds, request.sessionEpoch !== -1 && request.topics.every(mayCache));
+  }
   if (!EPOCHS_WITHOUT_SESSION.has(request.sessionEpoch)) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
-  const targets = request.topics.flatMap(({ topic, topicId, partitions }) =>
-    partitions.map((requested) => ({ topic, topicId, requested }))
-  );
-  return { session: null, isIncremental: false, targets };
+  return { session: null, isIncremental: false, targets: targetsOf(request) };
 }
 
 async function fetchPlanned(

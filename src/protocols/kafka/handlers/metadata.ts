@@ -6,7 +6,7 @@ import { assertTopicName } from "../../../metadata/topic_name.ts";
 import type { PartitionDescription, TopicDescription } from "../../../partitions/types.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../acl_codes.ts";
-import { toApiError } from "../errors.ts";
+import { toApiError, withoutRepeats } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -37,7 +37,8 @@ export const metadataHandler = defineHandler(metadataApi, {
       );
     }
     const topics: TopicResponse[] = [];
-    for (const topic of deduplicate(topicsOf(request, context))) {
+    // A name takes precedence over an id, and no name contains a slash.
+    for (const topic of withoutRepeats(topicsOf(request, context), ({ name, topicId }) => name ?? `/${topicId}`)) {
       topics.push(await describe(topic, request, context));
     }
     return { ...clusterPart(request, context), topics };
@@ -57,11 +58,6 @@ function isById({ name, topicId }: RequestedTopic): boolean {
 function topicsOf({ topics }: MetadataRequest, { broker, apiVersion }: RequestContext): readonly RequestedTopic[] {
   const isAll = topics === null || (topics.length === 0 && apiVersion < NULL_IS_ALL_VERSION);
   return isAll ? broker.topicNames({ withInternal: true }).map((name) => ({ name, topicId: UUID_NONE })) : topics;
-}
-
-/** Kafka treats the requested topics as a set. */
-function deduplicate(topics: readonly RequestedTopic[]): RequestedTopic[] {
-  return [...new Map(topics.map((topic) => [`${topic.name ?? ""}/${topic.topicId}`, topic])).values()];
 }
 
 function clusterPart(

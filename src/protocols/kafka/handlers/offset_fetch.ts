@@ -1,8 +1,10 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
+import type { RequestCost } from "../../../broker/request_cost.ts";
 import type { FetchedOffset, FetchedOffsets } from "../../../coordinator/group/groups_api.ts";
 import type { TopicPartition } from "../../../coordinator/group/types.ts";
+import { utf8Bytes } from "../../../bytes/utf8.ts";
 import { formatUuid } from "../../../base/ids.ts";
-import { errorCodeOf } from "../errors.ts";
+import { errorCodeOf, withoutRepeats } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { offsetFetchApi, type OffsetFetchRequest, type OffsetFetchResponse } from "../wire/messages/offset_fetch.ts";
@@ -25,12 +27,13 @@ type PartitionResponse = GroupResponse["topics"][number]["partitions"][number];
  * OffsetFetch (API 9). Returns committed offsets. The offset is −1 if none was committed or the group does not exist.
  */
 export const offsetFetchHandler = defineHandler(offsetFetchApi, {
-  async handle(request, { apiVersion, broker }) {
+  async handle(request, { apiVersion, broker, cost }) {
     if (apiVersion >= BATCH_VERSION) {
+      const groups = withoutRepeats(request.groups, (group) => group.topics === null ? group.groupId : group);
       return {
         throttleTimeMs: 0,
         topics: [],
-        groups: await Promise.all(request.groups.map((group) => groupResponse(group, apiVersion, broker))),
+        groups: await Promise.all(groups.map((group) => groupResponse(group, apiVersion, broker, cost))),
       };
     }
     const { groupId, topics } = request;
@@ -38,6 +41,7 @@ export const offsetFetchHandler = defineHandler(offsetFetchApi, {
       ? null
       : topics.flatMap(({ name, partitionIndexes }) => partitionsOf(name, partitionIndexes));
     const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
+    chargeMetadata(cost, fetched);
     const errorCode = errorCodeOf(fetched.error);
     if (fetched.error === null) return { throttleTimeMs: 0, errorCode, topics: byTopic(fetched.offsets), groups: [] };
     const isInPartitions = apiVersion < GROUP_ERROR_VERSION && topics !== null;
@@ -58,6 +62,7 @@ async function groupResponse(
   { groupId, topics }: GroupRequest,
   apiVersion: number,
   broker: BrokerApi,
+  cost: RequestCost,
 ): Promise<GroupResponse> {
   const isById = apiVersion >= TOPIC_ID_VERSION;
   if (topics === null) {
@@ -77,6 +82,7 @@ async function groupResponse(
     return name == null ? [] : partitionsOf(name, partitionIndexes);
   });
   const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
+  chargeMetadata(cost, fetched);
   if (fetched.error !== null) return { groupId, topics: [], errorCode: errorCodeOf(fetched.error) };
   let next = 0;
   const results = topics.map(({ name, topicId, partitionIndexes }, at) => {
@@ -84,6 +90,13 @@ async function groupResponse(
     return { name, topicId, partitions: partitionIndexes.map(() => partitionResponse(fetched.offsets[next++]!)) };
   });
   return { groupId, topics: results, errorCode: 0 };
+}
+
+/** A partition can be requested many times, and the response repeats its metadata of up to 4 KiB each time. */
+function chargeMetadata(cost: RequestCost, { offsets }: FetchedOffsets): void {
+  cost.add(
+    2 * offsets.reduce((sum, { committed }) => sum + (committed === null ? 0 : utf8Bytes(committed.metadata)), 0),
+  );
 }
 
 function partitionsOf(topic: string, partitions: readonly number[]): TopicPartition[] {

@@ -1,3 +1,4 @@
+import { LIMITS } from "../../../base/limits.ts";
 import type { SchemaError } from "../../../schema/message_schema.ts";
 import { SchemaReader } from "../../../schema/schema_reader.ts";
 import { SchemaWriter } from "../../../schema/schema_writer.ts";
@@ -16,6 +17,8 @@ export interface RequestKey {
 export interface DecodedRequest {
   readonly clientId: string | null;
   readonly value: object;
+  /** See `SchemaReader.costBytes`. */
+  readonly costBytes: number;
 }
 
 /** Returns an error if `body` is shorter than eight bytes. */
@@ -28,9 +31,11 @@ export function readRequestKey(body: Uint8Array): RequestKey | SchemaError {
 /** Decodes a request. The API's schema must cover `apiVersion`. As in Kafka, trailing bytes are ignored. */
 export function readRequest(body: Uint8Array, api: KafkaApi, apiVersion: number): DecodedRequest | SchemaError {
   const reader = new SchemaReader(body);
+  reader.costBytesMax = LIMITS.requestCostBytesMax;
   const { clientId } = requestHeader.read(reader, api.request.isFlexible(apiVersion) ? 2 : 1);
   const value = api.request.read(reader, apiVersion);
-  return reader.error === null ? { clientId, value } : { error: `${api.name} v${apiVersion}: ${reader.error}` };
+  if (reader.error !== null) return { error: `${api.name} v${apiVersion}: ${reader.error}` };
+  return { clientId, value, costBytes: reader.costBytes };
 }
 
 /**

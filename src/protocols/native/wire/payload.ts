@@ -3,6 +3,7 @@ import type { z } from "zod";
 import { type FieldError, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { isBytes } from "../../../bytes/is_bytes.ts";
+import { validateDocument } from "../../../base/validate.ts";
 import { decodeCbor, isCborError } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";
 
@@ -29,10 +30,10 @@ export function readPayload<Schema extends z.ZodType>(
   if (typeof value !== "object" || value === null || Array.isArray(value) || isBytes(value)) {
     throw new SentinelError("invalid_request", "The payload is not a CBOR map");
   }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const errors: FieldError[] = parsed.error.issues.slice(0, FIELD_ERRORS_MAX).map((issue) => ({
-    pointer: issue.path.map((step) => `/${String(step)}`).join(""),
+  const parsed = validateDocument(schema, value, payload.length, FIELD_ERRORS_MAX);
+  if ("data" in parsed) return parsed.data;
+  const errors: FieldError[] = parsed.issues.map((issue) => ({
+    pointer: issue.path.map((step) => `/${step}`).join(""),
     detail: issue.message,
   }));
   const detail = errors.map((error) => `${error.pointer.slice(1).replaceAll("/", ".")} ${error.detail}`).join("; ");

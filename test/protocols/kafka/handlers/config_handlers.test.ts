@@ -175,8 +175,13 @@ test("DescribeConfigs returns POLICY_VIOLATION for resources beyond the response
   await using session = await openAdminSession();
   const each = session.broker.describeBrokerConfig().length;
   const returned = Math.ceil(LIMITS.describedSettingsMax / each);
-  const resource = { resourceType: BROKER, resourceName: "1", configurationKeys: null };
-  const resources = Array.from({ length: returned + 2 }, () => resource);
+  // A repeated resource is described only once, so pretend that thousands of topics exist.
+  const entries = session.broker.describeBrokerConfig();
+  Object.assign(session.broker, { describeTopicConfig: () => entries });
+  const resources = Array.from(
+    { length: returned + 2 },
+    (_, at) => ({ resourceType: TOPIC, resourceName: `topic-${at}`, configurationKeys: null }),
+  );
   const { results } = await session.call(describeConfigsApi, 4, { resources });
   deepEqual(results.slice(0, returned).filter(({ errorCode }) => errorCode !== 0), []);
   deepEqual(results.slice(returned).map(({ errorCode, configs }) => [errorCode, configs.length]), [[44, 0], [44, 0]]);
