@@ -31,6 +31,7 @@ const LIBRARIES = [
   "aws4fetch",
   "cbor-x",
   "hono",
+  "jose",
   "preact",
   "reflect-metadata",
   "tslib",
@@ -41,11 +42,11 @@ const LIBRARIES = [
 /** The CLI, and `startBroker` for each runtime. Shared code is split into separate chunks. */
 const ENTRIES = ["node/main.ts", "node/testing.ts", "bun/testing.ts", "deno/testing.ts"];
 
-/** The JSON and CBOR clients. They also run in browsers and Workers, so each is one file without runtime imports. */
-const CLIENTS = ["client", "cbor_client"];
-const clientExport = (name) => ({
-  require: { types: "./client.d.cts", default: `./web/${name}.cjs` },
-  default: { types: "./client.d.ts", default: `./web/${name}.js` },
+/** The JSON and CBOR clients and `mintToken` also run in browsers and Workers, so each is one file without imports. */
+const CLIENTS = ["client", "cbor_client", "tokens"];
+const clientExport = (name, types = "client") => ({
+  require: { types: `./${types}.d.cts`, default: `./web/${name}.cjs` },
+  default: { types: `./${types}.d.ts`, default: `./web/${name}.js` },
 });
 
 /** Order matters: the first matching condition wins, and Bun and Deno also match `node` and `import`. */
@@ -82,6 +83,7 @@ export function buildPackage() {
   for (const ending of ["d.ts", "d.cts"]) {
     writeFileSync(join(FOLDER, `testing.${ending}`), testingDeclarations());
     writeFileSync(join(FOLDER, `client.${ending}`), clientDeclarations());
+    writeFileSync(join(FOLDER, `tokens.${ending}`), tokensDeclarations());
   }
   writeFileSync(join(FOLDER, "README.md"), readme());
   writeFileSync(join(FOLDER, "LICENSE"), licenses());
@@ -109,6 +111,7 @@ function manifest() {
     exports: {
       ".": clientExport("client"),
       "./cbor": clientExport("cbor_client"),
+      "./tokens": clientExport("tokens", "tokens"),
       "./testing": TESTING,
       "./package.json": "./package.json",
     },
@@ -154,6 +157,13 @@ export declare function createClient(url: string, options?: ClientOptions): Clie
 `;
 }
 
+function tokensDeclarations() {
+  return `${readFileSync(join(ROOT, "src/client/http/mint_interface.ts"), "utf8")}
+${docComment("adapters/web/tokens.ts", "mintToken")}
+export declare function mintToken(key: string, options: MintOptions): Promise<string>;
+`;
+}
+
 /** Builds the package's README from the documentation of its client and testing entry points. */
 function readme() {
   const page = (name) => readFileSync(join(ROOT, "docs", name), "utf8");
@@ -165,7 +175,7 @@ export function licenses() {
   const own = readFileSync(join(ROOT, "LICENSE"), "utf8");
   const others = LIBRARIES.map((name) => {
     const folder = join(ROOT, "node_modules", name);
-    const file = readdirSync(folder).find((each) => /^LICENSE(\.txt)?$/.test(each));
+    const file = readdirSync(folder).find((each) => /^LICENSE(\.txt|\.md)?$/.test(each));
     return `\n---- ${name}\n\n${readFileSync(join(folder, file), "utf8")}`;
   });
   return `${own}${others.join("")}`;

@@ -2,6 +2,7 @@ import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { aesGcm } from "../node/cipher.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
+import { webJwt } from "../node/jwt.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
 import { webOutbound } from "../node/outbound_http.ts";
@@ -24,6 +25,7 @@ export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
     disk: options.disk ?? files,
     files,
     httpServer: bunHttpServer,
+    jwt: webJwt,
     network: bunNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

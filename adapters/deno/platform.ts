@@ -3,6 +3,7 @@ import type { Platform } from "../../src/platform/platform.ts";
 import { nodeSha256 } from "../node/sha256.ts";
 import { aesGcm } from "../node/cipher.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
+import { webJwt } from "../node/jwt.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
 import { webOutbound } from "../node/outbound_http.ts";
@@ -25,6 +26,7 @@ export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
     disk: options.disk ?? files,
     files,
     httpServer: denoHttpServer,
+    jwt: webJwt,
     network: denoNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

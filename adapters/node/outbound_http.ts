@@ -1,4 +1,5 @@
 import { PlatformError } from "../../src/base/errors.ts";
+import { concatBytes } from "../../src/bytes/concat.ts";
 import type { OutboundHttp } from "../../src/platform/outbound_http.ts";
 
 /** Longer response bodies, such as HTML error pages, are truncated. */
@@ -8,6 +9,23 @@ const PKCS8_HEAD = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 
 
 /** Implemented with `fetch` and Web Crypto, which all runtimes provide. */
 export const webOutbound: OutboundHttp = {
+  async get(url, { timeoutMs, bytesMax }) {
+    const signal = AbortSignal.timeout(timeoutMs);
+    try {
+      const response = await fetch(url, { headers: { accept: "application/json" }, redirect: "manual", signal });
+      const chunks: Uint8Array[] = [];
+      let bytes = 0;
+      for await (const chunk of response.body ?? []) {
+        bytes += chunk.length;
+        if (bytes > bytesMax) throw new Error(`the response exceeds the limit of ${bytesMax} bytes`);
+        chunks.push(chunk);
+      }
+      return { status: response.status, text: new TextDecoder().decode(concatBytes(chunks)) };
+    } catch (cause) {
+      const detail = cause instanceof Error ? cause.message : String(cause);
+      throw new PlatformError(signal.aborted ? "timed_out" : "io", "load", url, { cause, detail });
+    }
+  },
   async put(url, body, { headers, timeoutMs }) {
     const signal = AbortSignal.timeout(timeoutMs);
     try {

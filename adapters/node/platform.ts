@@ -11,6 +11,7 @@ import { nodeNetwork } from "./network.ts";
 import { processUsage } from "./process_usage.ts";
 import { webOutbound } from "./outbound_http.ts";
 import { systemRandom } from "./random.ts";
+import { webJwt } from "./jwt.ts";
 import { clusterTls } from "./cluster_certificate.ts";
 import { nodeTls } from "./tls.ts";
 
@@ -25,6 +26,7 @@ export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
     disk: options.disk ?? files,
     files,
     httpServer: createHttpServer(systemClock),
+    jwt: webJwt,
     network: nodeNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

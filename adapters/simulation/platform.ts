@@ -7,6 +7,7 @@ import { aesGcm } from "../node/cipher.ts";
 import { SimulatedClock } from "./clock.ts";
 import { simulatedCompression } from "./compression.ts";
 import { type DiskEffect, SimulatedDisk } from "./disk.ts";
+import { simulatedJwt } from "./jwt.ts";
 import type { SimulatedHost, SimulatedNetworks } from "./network.ts";
 import { nodeSha256 } from "../node/sha256.ts";
 import { simulatedPbkdf2 } from "./pbkdf2.ts";
@@ -69,6 +70,7 @@ export function startProcess(parts: ProcessParts): SimulatedProcess {
     disk,
     files: disk,
     httpServer: noHttpServer,
+    jwt: simulatedJwt(parts.random),
     network: host,
     pbkdf2: simulatedPbkdf2,
     sha256: nodeSha256,

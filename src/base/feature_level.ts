@@ -23,6 +23,7 @@ export const FEATURES = {
   nodeReplacement: 1,
   racks: 1,
   reassignmentThrottle: 1,
+  signingKeys: 1,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -146,6 +146,40 @@ export const LIMITS = {
   tokensMax: 10_000,
   /** Rules per token. Authorizing a request may scan all of them. */
   tokenRulesMax: 100,
+  /** Signing keys are kept in memory and in every metadata snapshot. An application needs one, and two during rotation. */
+  signingKeysMax: 1_000,
+  /** A minted token cannot be revoked individually, so it must be short-lived. */
+  mintedTtlSecondsMax: 86_400,
+  mintedTtlSecondsDefault: 3_600,
+  /** Rules per minted token. They are sent with every request. */
+  mintedRulesMax: 16,
+  /** Remaining lifetime of a token in a URL, which proxies may log. */
+  urlTokenMsMax: 900_000,
+  /** Waiting reads of one subject of a signing key on a node, so that one end user cannot take the key's whole share. */
+  subjectWaitsMax: 32,
+  /** Size of a JWT. An HTTP request's header block is no larger. */
+  jwtBytesMax: 16 * KIB,
+  /** How far a minter's clock may be ahead. It applies to `nbf` and to maximum lifetimes, but never to `exp`. */
+  jwtClockSkewMs: 60_000,
+  /** Concurrent signature checks. They run on the runtime's threads, which disk I/O also needs. */
+  jwtVerificationsMax: 2,
+  /** Signature checks that wait. One takes about 0.2 ms, and holds at most `jwtBytesMax`. */
+  jwtQueuedMax: 1_024,
+  /** Verified tokens whose signature is not checked again. An entry usually takes less than 1 KiB. */
+  jwtCacheEntriesMax: 10_000,
+  /** Each issuer is polled in the background. */
+  oidcIssuersMax: 16,
+  /** Size of a discovery document or JWKS, and the time to receive it. Real ones have a few KiB. */
+  oidcResponseBytesMax: 256 * KIB,
+  oidcRequestMsMax: 5_000,
+  /** Time between refreshes of a JWKS, and so the longest time for which a withdrawn key is accepted. */
+  oidcRefreshMs: 300_000,
+  /** Anyone can send a token with an unknown `kid`, so such tokens cause at most one refresh in this time. */
+  oidcRefreshGapMsMin: 30_000,
+  /** How long the last JWKS is trusted while its issuer is unreachable. */
+  oidcKeysAgeMsMax: 86_400_000,
+  /** Time between re-authentications of a connection, as in Kafka (KIP-368). An earlier one is delayed. */
+  reauthenticationGapMsMin: 1_000,
   /** ACLs in total (kept in memory and in every snapshot) and per user (a request may scan all of them). */
   aclsMax: 10_000,
   aclsPerUserMax: 1_000,

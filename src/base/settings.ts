@@ -8,6 +8,7 @@ import { type Address, formatAddress, parseAddress, PEER_PORT_OFFSET } from "./a
 import { BUCKET_LIMITS } from "./tiered_storage_limits.ts";
 import { FEATURE_LEVEL_MAX } from "./feature_level.ts";
 import { LIMITS } from "./limits.ts";
+import { oidcIssuers } from "./oidc_settings.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
 import { validatePushRule } from "./push_allow.ts";
 import { validateCorsOrigin, validateHttpName, validatePushUrl } from "./web_origin.ts";
@@ -277,6 +278,10 @@ export const SETTINGS = z.object({
     valueName: "FILE",
     help:
       "Require authentication. The secret in this file authenticates as User:admin; create it with 'sentinel secret'",
+  }),
+  oidc: flag(oidcIssuers().optional(), {
+    valueName: "JSON",
+    help: "OIDC issuers whose tokens are accepted, as a list of objects with issuer and audience (docs/tokens.md)",
   }),
   insecure: flag(trueOrFalse().default(false), {
     help: "Allow unauthenticated access even if --host is reachable from other hosts",

@@ -9,6 +9,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { Mutex } from "../base/async.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
+import type { OidcIssuerSettings } from "../base/oidc_settings.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
 import type { Platform } from "../platform/platform.ts";
 import {
@@ -21,7 +22,15 @@ import {
 } from "../sasl/scram.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
 import type { AuditLog } from "../security/audit_log.ts";
-import { aclAuthorizer, allowAll, type Authorizer, denyAll } from "../security/authorizer.ts";
+import {
+  aclAuthorizer,
+  allowAll,
+  type Authorizer,
+  denyAll,
+  mintedAuthorizer,
+  type Principal,
+} from "../security/authorizer.ts";
+import { assertAllowedInUrl, isJwt, JwtVerifier, type VerifiedToken } from "../security/jwt.ts";
 import { PasswordThrottle } from "../security/password_throttle.ts";
 import type { SecurityStore } from "../security/security_store.ts";
 import type { TokenEntry, UserEntry } from "../security/security_table.ts";
@@ -34,13 +43,18 @@ const SALT_BYTES = 16;
 export interface RequestAuthenticator {
   /** The broker for callers without credentials. */
   readonly broker: BrokerApi;
-  /** Returns the broker for one request, or throws `unauthenticated`. Absent if no credentials are required. */
-  readonly brokerFor?: (caller: RequestCaller) => BrokerApi;
+  /**
+   * Returns the broker for one request, or fails with `unauthenticated` or `token_expired`. It returns a promise only for a
+   * signed token that is not cached. Absent if no credentials are required.
+   */
+  readonly brokerFor?: (caller: RequestCaller) => BrokerApi | Promise<BrokerApi>;
 }
 
 /** The credentials and the origin of a request. Missing credentials are null. */
 export interface RequestCaller {
   readonly authorization: string | null;
+  /** The `access_token` query parameter, on the HTTP routes that accept it. */
+  readonly urlToken?: string | undefined;
   /** The name in the connection's verified client certificate. */
   readonly certificateName: string | null;
   /** `host:port`. */
@@ -50,10 +64,13 @@ export interface RequestCaller {
 export interface AuthenticatorOptions {
   readonly broker: Dispatcher;
   readonly securityStore: SecurityStore;
-  readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
+  readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2" | "jwt" | "outbound">;
   /** The administrator's passwords, with the current one first. Empty if no credentials are required. */
   readonly adminPasswords: readonly string[];
   readonly audit?: AuditLog;
+  readonly oidc?: readonly OidcIssuerSettings[] | undefined;
+  /** Reports that the keys of an OIDC issuer cannot be loaded. */
+  readonly onWarning?: (message: string) => void;
 }
 
 export class Authenticator {
@@ -72,6 +89,7 @@ export class Authenticator {
   readonly #key: Uint8Array;
   readonly #verifiedPasswords = new WeakMap<UserEntry, Uint8Array>();
   readonly #passwordChecks = new Mutex();
+  readonly #verifier: JwtVerifier;
   readonly #pending = new PendingRecords();
 
   private constructor(
@@ -79,6 +97,7 @@ export class Authenticator {
     adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>,
     key: Uint8Array,
     throttle = new PasswordThrottle(options.platform.clock),
+    verifier = createVerifier(options),
   ) {
     const { securityStore, adminPasswords } = options;
     this.#options = options;
@@ -86,6 +105,7 @@ export class Authenticator {
     this.#key = key;
     this.audit = options.audit;
     this.throttle = throttle;
+    this.#verifier = verifier;
     this.requiresCredentials = adminPasswords.length > 0;
     const reason = new SentinelError("unauthenticated", "Authentication is required, but no credentials were provided");
     const authorizer = this.requiresCredentials ? denyAll(reason) : allowAll({ kind: "anonymous" });
@@ -114,10 +134,31 @@ export class Authenticator {
 
   /** Returns an authenticator with the same credentials for another dispatcher of the same broker. */
   to(broker: Dispatcher): Authenticator {
-    return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key, this.throttle);
+    return new Authenticator(
+      { ...this.#options, broker },
+      this.#adminCredentials,
+      this.#key,
+      this.throttle,
+      this.#verifier,
+    );
   }
 
-  /** Returns the broker for a token's owner. Throws `unauthenticated` or `SecurityStore.notReadyError`. */
+  /** Stops the background work of this authenticator and of those that `to` returned. */
+  close(): void {
+    this.#verifier.close();
+  }
+
+  /** Returns the broker for a stored or signed token from a client at `address`. See `JwtVerifier.verify`. */
+  byBearerToken(token: string, address: string, isInUrl = false): CallerDispatcher | Promise<CallerDispatcher> {
+    const accept = (verified: VerifiedToken | null): CallerDispatcher => {
+      if (isInUrl) assertAllowedInUrl(verified, this.#options.securityStore.clock.nowMs());
+      return verified === null ? this.byToken(token) : this.#byJwt(verified, address);
+    };
+    const verified = isJwt(token) ? this.#verifier.verify(token, address) : null;
+    return verified instanceof Promise ? verified.then(accept) : accept(verified);
+  }
+
+  /** Returns the broker for a stored token's owner. Throws `unauthenticated` or `SecurityStore.notReadyError`. */
   byToken(token: string): CallerDispatcher {
     const { securityStore } = this.#options;
     const entry = securityStore.tokenOf(token);
@@ -128,25 +169,34 @@ export class Authenticator {
     if (known !== undefined) return known;
     const principal = { kind: "token", id: entry.id, name: entry.name } as const;
     const authorizer = aclAuthorizer(() => entry.rules, principal, () => securityStore.validateToken(entry));
-    const dispatcher = this.#dispatcherFor(authorizer, securityStore);
+    const dispatcher = this.#revocableDispatcherFor(authorizer, entry.expiresMs ?? undefined);
     this.#tokenDispatchers.set(entry, dispatcher);
     return dispatcher;
   }
 
   /**
-   * Returns the broker for an authenticated user who connects from `address`. Throws `unauthenticated` if the user has
-   * been removed in the meantime.
+   * Returns the broker for an authenticated user who connects from `address`. The session ends when `proven`, the
+   * credential that the client's password matched, is replaced or removed. It defaults to `passwordCredential`. Throws
+   * `unauthenticated` if that has already happened.
    */
-  byUser(name: string, address: string): CallerDispatcher {
+  byUser(name: string, address: string, proven = this.passwordCredential(name).credential): CallerDispatcher {
     if (name === ADMIN) return this.#admin;
     const { securityStore } = this.#options;
-    const removedError = (): SentinelError | null =>
-      securityStore.userOf(name) === undefined
-        ? new SentinelError("unauthenticated", `User ${name} was removed`)
-        : null;
-    const reason = removedError();
+    // The user's entry is replaced by every change and snapshot, so the keys are compared only when it is a new one.
+    let matched: UserEntry | null = null;
+    const endedError = (): SentinelError | null => {
+      const entry = securityStore.userOf(name);
+      if (entry === matched) return null;
+      if (entry === undefined) return new SentinelError("unauthenticated", `User ${name} was removed`);
+      if (!hasCredential(entry, proven)) {
+        return new SentinelError("unauthenticated", `The password of user ${name} was changed`);
+      }
+      matched = entry;
+      return null;
+    };
+    const reason = endedError();
     if (reason !== null) throw reason;
-    return this.#dispatcherFor(this.#userAuthorizer(name, address, removedError), securityStore);
+    return this.#revocableDispatcherFor(this.#userAuthorizer({ kind: "user", name }, address, endedError));
   }
 
   /** Returns a user's SCRAM credential. An unknown user gets a stable fake salt and no keys, so every password fails. */
@@ -167,7 +217,18 @@ export class Authenticator {
    */
   byCertificate(name: string, address: string): CallerDispatcher {
     const { securityStore } = this.#options;
-    return this.#dispatcherFor(this.#userAuthorizer(name, address, () => securityStore.notReadyError), securityStore);
+    const reserved = securityStore.isReservedName(name)
+      ? new SentinelError("unauthenticated", `The certificate's name ${name} starts with the prefix of an OIDC issuer`)
+      : null;
+    const error = () => reserved ?? securityStore.notReadyError;
+    return this.#revocableDispatcherFor(this.#userAuthorizer({ kind: "user", name }, address, error));
+  }
+
+  /** Returns the credential against which a cleartext password is checked. It prefers the cheaper hash. */
+  passwordCredential(name: string): { readonly mechanism: ScramMechanism; readonly credential: ScramCredential } {
+    const entry = name === ADMIN ? undefined : this.#options.securityStore.userOf(name);
+    const mechanism = entry === undefined || entry.credentials.has("SCRAM-SHA-256") ? "SCRAM-SHA-256" : "SCRAM-SHA-512";
+    return { mechanism, credential: this.scramCredential(mechanism, name) };
   }
 
   /**
@@ -186,16 +247,28 @@ export class Authenticator {
     const entry = this.#options.securityStore.userOf(name);
     const verified = entry === undefined ? undefined : this.#verifiedPasswords.get(entry);
     if (verified !== undefined && equalBytes(verified, mac)) return true;
-    // Prefer the cheaper hash. An unknown user is hashed too, so that timing does not reveal whether it exists.
-    const mechanism: ScramMechanism = entry === undefined || entry.credentials.has("SCRAM-SHA-256")
-      ? "SCRAM-SHA-256"
-      : "SCRAM-SHA-512";
-    const { salt, iterations, keys } = this.scramCredential(mechanism, name);
+    // An unknown user is hashed too, so that timing does not reveal whether it exists.
+    const { mechanism, credential: { salt, iterations, keys } } = this.passwordCredential(name);
     const salted = await saltPassword(this.#options.platform.pbkdf2, mechanism, password, salt, iterations);
     const { storedKey } = scramKeys(mechanism, salted);
     const isValid = keys.some((key) => equalBytes(key.storedKey, storedKey));
     if (isValid && entry !== undefined) this.#verifiedPasswords.set(entry, mac);
     return isValid;
+  }
+
+  #byJwt({ principal, minted, expiresMs, error }: VerifiedToken, address: string): CallerDispatcher {
+    const authorizer = minted === null
+      ? this.#userAuthorizer(principal, address, error)
+      : mintedAuthorizer(minted.keyRules, minted.rules, principal, error);
+    return this.#revocableDispatcherFor(authorizer, expiresMs);
+  }
+
+  /** Returns the dispatcher of a principal whose credentials or permissions can end. */
+  #revocableDispatcherFor(base: Authorizer, expiresMs?: number): CallerDispatcher {
+    const { securityStore } = this.#options;
+    const watch: Authorizer["watch"] = (onChange) => securityStore.watchers.watch(authorizer, onChange);
+    const authorizer: Authorizer = { ...base, expiresMs, watch };
+    return this.#dispatcherFor(authorizer, securityStore);
   }
 
   #dispatcherFor(authorizer: Authorizer, quotas?: SecurityStore): CallerDispatcher {
@@ -204,18 +277,26 @@ export class Authenticator {
   }
 
   /** Returns an authorizer that uses the current ACLs. It reloads the user's rules whenever any ACL has changed. */
-  #userAuthorizer(name: string, address: string, authenticationError: () => SentinelError | null): Authorizer {
+  #userAuthorizer(
+    principal: Exclude<Principal, { kind: "anonymous" }>,
+    address: string,
+    authenticationError: () => SentinelError | null,
+  ): Authorizer {
     const { securityStore } = this.#options;
     let version = securityStore.rulesVersion;
-    let rules = securityStore.rulesOf(name, address);
+    const load = () =>
+      principal.kind === "oidc"
+        ? securityStore.rulesOfOidcUser(principal.name, address)
+        : securityStore.rulesOf(principal.name, address);
+    let rules = load();
     const current = () => {
       if (version !== securityStore.rulesVersion) {
         version = securityStore.rulesVersion;
-        rules = securityStore.rulesOf(name, address);
+        rules = load();
       }
       return rules;
     };
-    return aclAuthorizer(current, { kind: "user", name }, authenticationError);
+    return aclAuthorizer(current, principal, authenticationError);
   }
 
   #mac(text: string): Uint8Array {
@@ -223,7 +304,15 @@ export class Authenticator {
   }
 }
 
-/** HTTP and gRPC accept tokens only in this header. A token in a URL would end up in logs and browser histories. */
+function createVerifier({ securityStore: store, platform, oidc = [], onWarning }: AuthenticatorOptions): JwtVerifier {
+  return new JwtVerifier({ store, jwt: platform.jwt!, outbound: platform.outbound, issuers: oidc, onWarning });
+}
+
+function hasCredential({ credentials }: UserEntry, { keys: [proven] }: ScramCredential): boolean {
+  return proven !== undefined &&
+    [...credentials.values()].some(({ keys }) => keys.some(({ storedKey }) => equalBytes(storedKey, proven.storedKey)));
+}
+
 const BEARER = /^bearer +([\x21-\x7e]+)$/i;
 
 /** Extracts the token from an `Authorization: Bearer TOKEN` header (RFC 6750). Throws `unauthenticated` if there is none. */

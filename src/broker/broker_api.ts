@@ -4,7 +4,7 @@ import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { GROUP_OPERATIONS, GROUP_RPCS, LEASE_OPERATIONS } from "./operations/groups.ts";
 import type { Operation } from "./operations/operation.ts";
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
-import { SECURITY_OPERATIONS } from "./operations/security.ts";
+import { SECURITY_OPERATIONS, SECURITY_RPCS } from "./operations/security.ts";
 import { TOPIC_OPERATIONS, TOPIC_RPCS } from "./operations/topics.ts";
 
 /** The operations that clients can call. A nested table becomes a namespace, as in `broker.groups.join(…)`. */
@@ -25,6 +25,7 @@ export const INTERNAL_OPERATIONS = {
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
   cluster: CLUSTER_RPCS,
+  security: SECURITY_RPCS,
 };
 
 /**

@@ -2,7 +2,7 @@
  * Runs the operations that `operations/` declares. No other code interprets the fields of the operation table.
  *
  * ```text
- * client request:  acl → quota → owner → intercept → route → handle (here, or on another node by RPC) → quota, audit
+ * client request:  acl → quota → owner → intercept → route → handle (here, or by RPC) → delivery, quota, audit
  * peer RPC:        handle
  * ```
  *
@@ -21,6 +21,7 @@ import { NO_QUOTAS, quotaError } from "../security/quotas.ts";
 import { type BrokerApi, CLIENT_OPERATIONS, INTERNAL_OPERATIONS } from "./broker_api.ts";
 import type { BrokerNode } from "./broker_node.ts";
 import { Caller, type QuotaSource } from "./caller.ts";
+import { guardDelivery } from "./delivery.ts";
 import type { FailedCall, RouteTarget, RpcMethod } from "./forwarding/forwarder.ts";
 import type { Operation, OperationEntry, Resolved } from "./operations/operation.ts";
 
@@ -56,9 +57,9 @@ function dispatch(context: DispatchContext, operation: OperationEntry, args: unk
   const owned = caller.owner === null || operation.withOwner === undefined
     ? args
     : operation.withOwner(args, caller.owner);
-  let result = operation.intercept === undefined
-    ? route(node, forwards, operation, owned)
-    : intercept(context, caller, operation, owned);
+  let result = operation.delivery === undefined || caller.authorizer.watch === undefined
+    ? start(context, caller, operation, owned)
+    : startGuarded(context, caller, operation, owned);
   if (isMetered && quota.resultBytes !== undefined) result = meterResult(caller, operation, result);
   return operation.audit === undefined ? result : auditResult(caller, operation, args, result);
 }
@@ -75,7 +76,16 @@ function authorize(node: BrokerNode, caller: Caller, { acl }: OperationEntry, ar
   }
 }
 
-// The next three steps create closures. Keeping them out of `dispatch` spares other operations that allocation.
+function start(context: DispatchContext, caller: Caller, operation: OperationEntry, args: unknown[]): unknown {
+  if (operation.intercept !== undefined) return intercept(context, caller, operation, args);
+  return route(context.node, context.forwards, operation, args);
+}
+
+// The next four steps create closures. Keeping them out of `dispatch` spares other operations that allocation.
+
+function startGuarded(context: DispatchContext, caller: Caller, operation: OperationEntry, args: unknown[]): unknown {
+  return guardDelivery(context.node, caller, operation, args, () => start(context, caller, operation, args));
+}
 
 function intercept(context: DispatchContext, caller: Caller, operation: OperationEntry, args: unknown[]): unknown {
   return operation.intercept!(caller, args, (nextArgs) => route(context.node, context.forwards, operation, nextArgs));

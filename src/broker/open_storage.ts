@@ -47,7 +47,7 @@ export interface OpenStorage {
 
 /** Recovers every partition. On failure, it closes everything that it opened. */
 export async function openStorage(
-  { disk, clock, random }: Platform,
+  { disk, clock, jwt, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
   { cluster, onError, log, onFirstAcl, commitPolicyOf, tier }: BrokerHooks,
@@ -79,6 +79,8 @@ export async function openStorage(
       metadata,
       clock: member?.clusterClock ?? clock,
       random,
+      jwt,
+      reservedPrefixes: settings.oidc?.map(({ prefix }) => prefix),
       isAuthRequired: settings.secretFile !== undefined,
       ...(onFirstAcl === undefined ? {} : { onFirstAcl }),
     });

@@ -8,25 +8,32 @@ import type { CallerDispatcher } from "./dispatcher.ts";
 export function auditRequests(
   audit: AuditLog,
   protocol: "http" | "grpc",
-  authenticate: (caller: RequestCaller) => CallerDispatcher,
-): (caller: RequestCaller) => CallerDispatcher {
+  authenticate: (caller: RequestCaller) => CallerDispatcher | Promise<CallerDispatcher>,
+): (caller: RequestCaller) => CallerDispatcher | Promise<CallerDispatcher> {
   return (caller) => {
     const origin: Origin = { protocol, peer: caller.peer };
-    const mechanism = caller.authorization !== null
+    const mechanism = caller.authorization !== null || caller.urlToken !== undefined
       ? "token"
       : caller.certificateName !== null
       ? "certificate"
       : "none";
-    try {
-      const broker = authenticate(caller);
+    const accept = (broker: CallerDispatcher): CallerDispatcher => {
       audit.authenticated(origin, broker.authorizer.principal, mechanism);
       return broker.withClientId("", origin);
-    } catch (thrown) {
-      const { definition, message: reason } = asSentinelError(thrown);
-      if (definition.httpStatus === 401) {
-        audit.authenticationFailed(origin, "authentication_failed", { mechanism, user: null, reason });
+    };
+    const reject = (thrown: unknown): never => {
+      const { code, definition, message: reason } = asSentinelError(thrown);
+      if (definition.httpStatus === 401 || code === "overloaded") {
+        const event = code === "overloaded" ? "throttled" : "authentication_failed";
+        audit.authenticationFailed(origin, event, { mechanism, user: null, reason });
       }
       throw thrown;
+    };
+    try {
+      const broker = authenticate(caller);
+      return broker instanceof Promise ? broker.then(accept, reject) : accept(broker);
+    } catch (thrown) {
+      return reject(thrown);
     }
   };
 }

@@ -6,12 +6,16 @@ import { encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { SCRAM_MECHANISMS, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
+import { INVALID_TOKEN_CHALLENGE, OAUTH_BEARER, readInitialResponse } from "../sasl/oauth_bearer.ts";
+import { SCRAM_MECHANISMS, type ScramCredential, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
 import { type ClientProtocol, networkOf, type Origin } from "../security/audit_log.ts";
+import { describePrincipal, ownerOf, type Principal } from "../security/authorizer.ts";
 import type { CallerDispatcher } from "./dispatcher.ts";
 import type { Authenticator } from "./authenticator.ts";
 
 const NONCE_BYTES = 18;
+/** Clients convert the lifetime to nanoseconds, which must not overflow. */
+const LIFETIME_MS_MAX = 0x7fff_ffff;
 
 /** The services that the SASL sessions of all connections share. */
 export interface SaslServices {
@@ -24,6 +28,8 @@ interface Exchange {
   readonly mechanism: string;
   /** The user whose password the exchange checks, once the client has named one. */
   claimedUser: string | null;
+  /** The credential that the password is checked against. The session lasts only as long as it does. */
+  credential?: ScramCredential;
   /** Returns the reply and, once the exchange is complete, the authenticated user. Returns null if authentication fails. */
   evaluate(message: Uint8Array): Promise<{ readonly reply: Uint8Array; readonly user: string | null } | null>;
 }
@@ -40,15 +46,20 @@ export interface ConnectionInfo {
 }
 
 export class SaslSession {
-  /** The mechanisms on offer. PLAIN is included only on private connections, because it sends the password in cleartext. */
+  /** The mechanisms on offer. Only private connections get PLAIN and OAUTHBEARER, which send a secret in cleartext. */
   readonly mechanisms: readonly string[];
   readonly #services: SaslServices;
   readonly #address: string;
   readonly #origin: Origin;
   #broker: CallerDispatcher;
-  #exchange: Exchange | null = null;
+  #exchange: Exchange | typeof OAUTH_BEARER | null = null;
   #isAuthenticated = false;
-  #hasAuthenticated = false;
+  /** The mechanism with which the connection has authenticated, unless it has only presented a certificate. */
+  #mechanism: string | null = null;
+  /** When the last re-authentication started, on the monotonic clock. */
+  #reauthenticatedMs = -Infinity;
+  /** Why a token was rejected. OAUTHBEARER reports it only after the client has acknowledged a challenge. */
+  #rejection: SentinelError | null = null;
   #hasFailed = false;
   #isEvaluating = false;
 
@@ -62,7 +73,7 @@ export class SaslSession {
       : authenticator.byCertificate(certificateName, this.#address);
     this.#isAuthenticated = certificateName !== null;
     if (this.#isAuthenticated) this.#recordSuccess("certificate");
-    this.mechanisms = [...SCRAM_MECHANISMS, ...(isPrivate ? ["PLAIN"] : [])];
+    this.mechanisms = [...SCRAM_MECHANISMS, ...(isPrivate ? ["PLAIN", OAUTH_BEARER] : [])];
   }
 
   /** The broker with the permissions that this connection currently has. */
@@ -81,13 +92,39 @@ export class SaslSession {
 
   /** A connection authenticates only once. One that presented a certificate may still do so, for example as the administrator. */
   get canStart(): boolean {
-    return !this.#hasAuthenticated;
+    return this.#mechanism === null;
+  }
+
+  /** Whether `begin` has been called and the exchange needs another message. */
+  get isInExchange(): boolean {
+    return this.#exchange !== null || this.#rejection !== null;
+  }
+
+  /** The time until the credentials expire (KIP-368). It is 0 only if they do not. */
+  get lifetimeMs(): number {
+    const { expiresMs } = this.#broker.authorizer;
+    if (expiresMs === undefined) return 0;
+    return Math.max(1, Math.min(Math.floor(expiresMs - this.#services.clock.nowMs()), LIFETIME_MS_MAX));
+  }
+
+  /**
+   * Starts an exchange that replaces the connection's token with another one of the same principal (KIP-368). Resolves to
+   * false unless both exchanges use OAUTHBEARER. An early call is delayed, because Kafka clients treat an error as fatal.
+   */
+  async beginAgain(mechanism: string): Promise<boolean> {
+    if (this.#mechanism !== OAUTH_BEARER || mechanism !== OAUTH_BEARER) return false;
+    const { clock } = this.#services;
+    const waitMs = this.#reauthenticatedMs + LIMITS.reauthenticationGapMsMin - clock.monotonicMs();
+    if (waitMs > 0) await this.#delay(waitMs);
+    this.#reauthenticatedMs = clock.monotonicMs();
+    return this.begin(mechanism);
   }
 
   /** Starts an exchange. Returns false if the mechanism is not one of `mechanisms`. */
   begin(mechanism: string): boolean {
     if (!this.mechanisms.includes(mechanism)) return false;
-    this.#exchange = mechanism === "PLAIN" ? this.#plain() : this.#scram(mechanism as ScramMechanism);
+    if (mechanism === OAUTH_BEARER) this.#exchange = mechanism;
+    else this.#exchange = mechanism === "PLAIN" ? this.#plain() : this.#scram(mechanism as ScramMechanism);
     return true;
   }
 
@@ -98,6 +135,11 @@ export class SaslSession {
   evaluate(message: Uint8Array): Promise<Uint8Array> {
     const exchange = this.#exchange;
     this.#exchange = null;
+    if (this.#rejection !== null) {
+      this.#hasFailed = true;
+      return Promise.reject(this.#rejection);
+    }
+    if (exchange === OAUTH_BEARER) return this.#evaluateBearer(message);
     return this.#attempt(exchange ?? { mechanism: "none", claimedUser: null }, async () => {
       const step = exchange === null ? null : await exchange.evaluate(message);
       if (step?.user === null) {
@@ -109,7 +151,7 @@ export class SaslSession {
       const throttled = user === null ? null : authenticator.throttle.record(this.#network, user, step !== null);
       if (throttled !== null) throw throttled;
       if (step === null) throw new SentinelError("unauthenticated", "Invalid username or password");
-      this.#accept(authenticator.byUser(step.user, this.#address), exchange!.mechanism);
+      this.#accept(authenticator.byUser(step.user, this.#address, exchange!.credential), exchange!.mechanism);
       return step.reply;
     });
   }
@@ -118,8 +160,29 @@ export class SaslSession {
   authenticateWithToken(token: string): Promise<void> {
     return this.#attempt(
       { mechanism: "token", claimedUser: null },
-      async () => this.#accept(this.#services.authenticator.byToken(token), "token"),
+      async () => this.#accept(await this.#services.authenticator.byBearerToken(token, this.#address), "token"),
     );
+  }
+
+  async #evaluateBearer(message: Uint8Array): Promise<Uint8Array> {
+    try {
+      await this.#attempt({ mechanism: OAUTH_BEARER, claimedUser: null }, async () => {
+        const response = readInitialResponse(message);
+        if (response === null) throw new SentinelError("unauthenticated", "Malformed OAUTHBEARER message (RFC 7628)");
+        const broker = await this.#services.authenticator.byBearerToken(response.token, this.#address);
+        const previous = this.canStart ? null : this.#broker.authorizer.principal;
+        assertIdentity(broker.authorizer.principal, response.authorizationId, previous);
+        this.#accept(broker, OAUTH_BEARER);
+      });
+      return new Uint8Array(0);
+    } catch (thrown) {
+      if (!(thrown instanceof SentinelError) || thrown.definition.httpStatus !== 401) throw thrown;
+      // The connection loses its previous token, and stays open only for the client's acknowledgment.
+      this.#broker = this.#services.authenticator.anonymous;
+      this.#rejection = thrown;
+      this.#hasFailed = false;
+      return new TextEncoder().encode(INVALID_TOKEN_CHALLENGE);
+    }
   }
 
   /** Runs one step of authentication. Steps never overlap, so a client cannot pipeline guesses. */
@@ -127,16 +190,16 @@ export class SaslSession {
     exchange: Pick<Exchange, "mechanism" | "claimedUser">,
     step: () => Promise<Result>,
   ): Promise<Result> {
-    if (this.#hasFailed || this.#isEvaluating) {
+    if (this.#hasFailed || this.#rejection !== null || this.#isEvaluating) {
       throw new SentinelError("invalid_request", "Another authentication attempt is in progress or has failed");
     }
     this.#isEvaluating = true;
     try {
       return await step();
     } catch (thrown) {
-      const { code, message: reason } = asSentinelError(thrown);
+      const { code, definition, message: reason } = asSentinelError(thrown);
       // Any other error, such as that of a node that is still starting, is not the client's fault.
-      const isRejected = code === "unauthenticated" || code === "overloaded";
+      const isRejected = definition.httpStatus === 401 || code === "overloaded";
       if (isRejected) {
         const attempt = { mechanism: exchange.mechanism, user: exchange.claimedUser, reason };
         const event = code === "overloaded" ? "throttled" : "authentication_failed";
@@ -152,7 +215,8 @@ export class SaslSession {
 
   #accept(broker: CallerDispatcher, mechanism: string): void {
     this.#broker = broker;
-    this.#isAuthenticated = this.#hasAuthenticated = true;
+    this.#isAuthenticated = true;
+    this.#mechanism = mechanism;
     this.#recordSuccess(mechanism);
   }
 
@@ -171,7 +235,7 @@ export class SaslSession {
     const server = new ScramServer(
       mechanism,
       encodeBase64Url(nonce),
-      (user) => authenticator.scramCredential(mechanism, exchange.claimedUser = user),
+      (user) => exchange.credential = authenticator.scramCredential(mechanism, exchange.claimedUser = user),
     );
     const exchange: Exchange = {
       mechanism,
@@ -194,6 +258,7 @@ export class SaslSession {
           return null;
         }
         exchange.claimedUser = user;
+        exchange.credential = authenticator.passwordCredential(user).credential;
         const isValid = await authenticator.throttle.inTurn(
           this.#network,
           () => authenticator.checkPassword(user, password),
@@ -206,5 +271,18 @@ export class SaslSession {
 
   #delay(durationMs: number): Promise<void> {
     return new Promise((resolve) => void this.#services.clock.after(durationMs, resolve));
+  }
+}
+
+/** Throws `unauthenticated` if a client asks to act as someone else, or re-authenticates as someone else. */
+function assertIdentity(principal: Principal, authorizationId: string, previous: Principal | null): void {
+  if (
+    authorizationId !== "" && authorizationId !== (principal.kind === "minted" ? principal.subject : ownerOf(principal))
+  ) {
+    throw new SentinelError("unauthenticated", "The authorization id must be empty or name the token's principal");
+  }
+  if (previous !== null && (previous.kind !== principal.kind || ownerOf(previous) !== ownerOf(principal))) {
+    const detail = `${describePrincipal(previous)} cannot re-authenticate as another principal. Open a new connection`;
+    throw new SentinelError("unauthenticated", detail);
   }
 }

@@ -108,7 +108,7 @@ export async function readCredentials(
   { secretFile, user, passwordFile, tokenFile }: ClientFlags,
 ): Promise<Credentials | undefined> {
   const { files } = platform;
-  if (tokenFile !== undefined) return { token: await readLine(files, tokenFile) };
+  if (tokenFile !== undefined) return { token: await readLine(files, tokenFile, LIMITS.jwtBytesMax + 2) };
   if (user !== undefined) {
     if (passwordFile === undefined) throw new SentinelError("invalid_request", "--user requires --password-file");
     return { user, password: await readLine(files, passwordFile), platform };
@@ -119,8 +119,12 @@ export async function readCredentials(
 }
 
 /** Reads a password or token file and strips the trailing newline that editors and `echo` add. */
-export async function readLine(files: Platform["files"], path: string): Promise<string> {
-  const line = (await readSmallFile(files, path, 4 * LIMITS.passwordCharsMax)).replace(/\r?\n$/, "");
+export async function readLine(
+  files: Platform["files"],
+  path: string,
+  bytesMax = 4 * LIMITS.passwordCharsMax,
+): Promise<string> {
+  const line = (await readSmallFile(files, path, bytesMax)).replace(/\r?\n$/, "");
   if (line === "" || line.length > LIMITS.passwordCharsMax) {
     throw new SentinelError("invalid_request", `${path} must contain 1 to ${LIMITS.passwordCharsMax} characters`);
   }

@@ -30,6 +30,7 @@ import { quotasCommand } from "./quotas_command.ts";
 import { secretCommand } from "./secret_command.ts";
 import { restoreCommand, serveCommand, type StartServer } from "./serve_command.ts";
 import { ShutdownSignals } from "./shutdown_signals.ts";
+import { keysCommand } from "./keys_command.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
 import { usersCommand } from "./users_command.ts";
@@ -57,6 +58,7 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     healthCommand,
     secretCommand,
     tokensCommand,
+    keysCommand,
     usersCommand,
     aclsCommand,
     quotasCommand,

@@ -5,6 +5,7 @@ import { CLUSTER } from "../base/acl_rule.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { ownerOfClient, withOrigin } from "../broker/dispatcher.ts";
 import { RequestCost, UNAUTHENTICATED_OWNER } from "../broker/request_cost.ts";
+import type { BrokerApi } from "../broker/broker_api.ts";
 import { runWithinQuota } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { AdmissionControl } from "./admission.ts";
@@ -19,6 +20,7 @@ import { CorsPolicy } from "./cors.ts";
 import { withBackpressure } from "./streaming_body.ts";
 import { problemResponse } from "./problem.ts";
 import { type Route, ROUTES } from "./routes.ts";
+import { takeUrlToken, urlTokenNotAccepted, withoutCaching } from "./url_token.ts";
 
 export interface HttpApp {
   /** Handles a request. Never rejects: errors are returned as problem responses. */
@@ -51,7 +53,11 @@ function withRoutes(method: string): Hono<Bindings> {
     hono.on(route.method, route.path, (c) => {
       if (route.method === "POST" && route.acceptsIdempotencyKey !== true) rejectMissingKey(c.req.raw);
       const { app, exchange } = c.env;
-      return runRoute(contextFor(app, route, exchange), route, exchange, c.req.param());
+      const authorized = contextFor(app, route, exchange);
+      if (authorized instanceof Promise) {
+        return authorized.then((each) => runRoute(each, route, exchange, c.req.param()));
+      }
+      return runRoute(authorized, route, exchange, c.req.param());
     });
   }
   if (method === "GET") hono.get("/openapi.json", (c) => respondJson(c.env.exchange, 200, openApiText()));
@@ -94,8 +100,11 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
     try {
       const rejection = cors.validate(request);
       if (rejection !== null) throw rejection;
-      exchange = new Exchange(id, request, context, app.admission.enter());
-      const response = await honoFor(request.method).fetch(request, { app, exchange });
+      const taken = takeUrlToken(request);
+      exchange = new Exchange(id, taken?.request ?? request, context, app.admission.enter());
+      exchange.urlToken = taken?.token;
+      const routed = await honoFor(request.method).fetch(exchange.request, { app, exchange });
+      const response = taken === null ? routed : withoutCaching(routed);
       // Hono drops the body of a HEAD response. Restore it so that `finish` can compute Content-Length.
       const buffered = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
@@ -126,7 +135,7 @@ function errorResponse(
   memory: ResponseMemory,
 ): Response {
   const format = documentFormat(acceptedFormat(request.headers.get("accept")));
-  const headers = error.code === "unauthenticated" ? { "www-authenticate": challenge(request) } : {};
+  const headers = error.definition.httpStatus === 401 ? { "www-authenticate": challenge(request, exchange) } : {};
   if (exchange === null) return problemResponse(error, { id, format }, headers);
   const response = problemResponse(error, { id, format }, headers, (body) => exchange.body = body);
   try {
@@ -164,8 +173,16 @@ async function runRoute(
  * Returns the context with a broker that is authorized as the caller. Rejects an unauthenticated caller before the
  * request body is read.
  */
-function contextFor(app: HttpAppContext, route: Route, { request, context }: Exchange): HttpAppContext {
+function contextFor(
+  app: HttpAppContext,
+  route: Route,
+  { request, context, urlToken }: Exchange,
+): HttpAppContext | Promise<HttpAppContext> {
+  if (urlToken !== undefined && route.acceptsUrlToken !== true) throw urlTokenNotAccepted();
   if (app.brokerFor === undefined) {
+    if (urlToken !== undefined) {
+      throw new SentinelError("security_disabled", "Authentication is not enabled on this broker. Omit access_token");
+    }
     // Without authentication, reads and produce requests cause no audit events.
     if (route.method === "GET" || route.acceptsIdempotencyKey === true) return app;
     return { ...app, broker: withOrigin(app.broker, { protocol: "http", peer: context.peer }) };
@@ -173,20 +190,26 @@ function contextFor(app: HttpAppContext, route: Route, { request, context }: Exc
   const authorization = request.headers.get("authorization");
   const certificateName = context.tls?.certificateName ?? null;
   if (route.isPublic === true && authorization === null && certificateName === null) return app;
-  try {
-    const broker = app.brokerFor({ authorization, certificateName, peer: context.peer });
+  const accept = (broker: BrokerApi): HttpAppContext => {
     context.onAuthenticated?.();
     return { ...app, broker };
-  } catch (thrown) {
+  };
+  const reject = (thrown: unknown): HttpAppContext => {
     // Public routes such as `/livez` must still work while the node cannot verify credentials yet.
     if (route.isPublic === true && asSentinelError(thrown).definition.retryable) return app;
     throw thrown;
+  };
+  try {
+    const broker = app.brokerFor({ authorization, urlToken, certificateName, peer: context.peer });
+    return broker instanceof Promise ? broker.then(accept, reject) : accept(broker);
+  } catch (thrown) {
+    return reject(thrown);
   }
 }
 
 /** The `WWW-Authenticate` header of a 401 response (RFC 6750). */
-function challenge(request: Request): string {
-  const hasCredentials = request.headers.get("authorization") !== null;
+function challenge(request: Request, exchange: Exchange | null): string {
+  const hasCredentials = request.headers.get("authorization") !== null || exchange?.urlToken !== undefined;
   return `Bearer realm="sentinel"${hasCredentials ? ', error="invalid_token"' : ""}`;
 }
 

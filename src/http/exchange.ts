@@ -17,6 +17,8 @@ export class Exchange {
   isStreaming = false;
   /** The response body if it is fully buffered, kept so that it can be compressed. */
   body: string | Uint8Array | null = null;
+  /** The `access_token` parameter, which has been removed from the URL of `request`. */
+  urlToken: string | undefined;
   #accepted: ResponseFormat | null = null;
 
   constructor(id: string, request: Request, context: RequestContext, reservation: Reservation) {

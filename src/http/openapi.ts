@@ -32,6 +32,7 @@ function openApiDocument(): Json {
       schemas: components,
       securitySchemes: {
         token: { type: "http", scheme: "bearer", description: "Required if authentication is enabled" },
+        urlToken: { type: "apiKey", in: "query", name: "access_token", description: "A minted token with url: true" },
       },
     },
   };
@@ -54,7 +55,9 @@ function operation(route: Route): Json {
     operationId: route.operationId,
     summary: route.summary,
     // The empty requirement makes the token optional, because authentication may be disabled.
-    security: route.isPublic === true ? [] : [{}, { token: [] }],
+    security: route.isPublic === true
+      ? []
+      : [{}, { token: [] }, ...(route.acceptsUrlToken === true ? [{ urlToken: [] }] : [])],
     ...(parameters.length === 0 ? {} : { parameters }),
     ...requestBody(route),
     responses,
@@ -68,7 +71,7 @@ function pathParameters(route: Route): Json[] {
     required: true,
     schema: name === "topic"
       ? jsonSchema(topicNameSchema, "input")
-      : name === "group" || name === "key" || name === "token"
+      : name === "group" || name === "key" || name === "token" || name === "id"
       ? { type: "string", minLength: 1 }
       : { type: "integer", minimum: 0 },
   }));

@@ -80,6 +80,8 @@ class RecordStream implements BodySource {
     const first = this.#first;
     this.#first = null;
     try {
+      // The first page has waited for the connection since it was read.
+      if (first !== null) this.#app.broker.security.authorize("read", "topic", this.#reader.topic);
       let page = first;
       while (true) {
         if (page !== null) {

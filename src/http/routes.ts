@@ -41,6 +41,15 @@ import { readPartition, readTopic } from "./read_routes.ts";
 import * as schemas from "./schemas.ts";
 import { searchQuerySchema, searchResponseSchema, searchTopic } from "./search_routes.ts";
 import {
+  createdSigningKeySchema,
+  createSigningKey,
+  createSigningKeyBodySchema,
+  listSigningKeys,
+  revokedSigningKeySchema,
+  revokeSigningKey,
+  signingKeyListSchema,
+} from "./signing_key_routes.ts";
+import {
   createdTokenSchema,
   createToken,
   createTokenBodySchema,
@@ -72,6 +81,8 @@ export interface Route {
   readonly acceptsIdempotencyKey?: boolean;
   /** Whether the route is served without credentials even if authentication is enabled. */
   readonly isPublic?: boolean;
+  /** Whether a minted token may be sent as `access_token`. Only for GET routes that read records. */
+  readonly acceptsUrlToken?: boolean;
   readonly responses: ResponseSchemas;
   /** Whether records can also be returned as a stream. */
   readonly streams?: boolean;
@@ -124,6 +135,7 @@ export const ROUTES: readonly Route[] = [
     responses: { 200: schemas.partitionPageSchema, 204: null, 304: null },
     streams: true,
     otherTypes: ONE_VALUE,
+    acceptsUrlToken: true,
     handle: readPartition,
   },
   {
@@ -135,6 +147,7 @@ export const ROUTES: readonly Route[] = [
     responses: { 200: schemas.allPartitionsPageSchema },
     streams: true,
     otherTypes: ONE_VALUE,
+    acceptsUrlToken: true,
     handle: readTopic,
   },
   {
@@ -144,6 +157,7 @@ export const ROUTES: readonly Route[] = [
     summary: "Search records, newest first",
     query: searchQuerySchema,
     responses: { 200: searchResponseSchema },
+    acceptsUrlToken: true,
     handle: searchTopic,
   },
   {
@@ -154,6 +168,7 @@ export const ROUTES: readonly Route[] = [
     query: schemas.lookUpQuerySchema,
     responses: { 200: schemas.storedRecordSchema, 304: null },
     otherTypes: ONE_VALUE,
+    acceptsUrlToken: true,
     handle: getByKey,
   },
   {
@@ -164,6 +179,7 @@ export const ROUTES: readonly Route[] = [
     query: schemas.lookUpQuerySchema,
     responses: { 200: schemas.storedRecordSchema, 304: null },
     otherTypes: ONE_VALUE,
+    acceptsUrlToken: true,
     handle: getByKey,
   },
   {
@@ -300,6 +316,31 @@ export const ROUTES: readonly Route[] = [
     summary: "Revoke a token by id",
     responses: { 204: null },
     handle: revokeToken,
+  },
+  {
+    method: "POST",
+    path: "/v1/signing-keys",
+    operationId: "createSigningKey",
+    summary: "Create a key for minting tokens",
+    body: createSigningKeyBodySchema,
+    responses: { 201: createdSigningKeySchema },
+    handle: createSigningKey,
+  },
+  {
+    method: "GET",
+    path: "/v1/signing-keys",
+    operationId: "listSigningKeys",
+    summary: "List signing keys",
+    responses: { 200: signingKeyListSchema },
+    handle: listSigningKeys,
+  },
+  {
+    method: "DELETE",
+    path: "/v1/signing-keys/:id",
+    operationId: "revokeSigningKey",
+    summary: "Revoke a signing key and all of its tokens",
+    responses: { 200: revokedSigningKeySchema },
+    handle: revokeSigningKey,
   },
   {
     method: "POST",

@@ -110,6 +110,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
     recordsMax,
     signal: exchange.request.signal,
   });
+  if (records.length > 0) app.broker.security.authorize("read", "topic", description.name);
   for (const { problem } of scans) if (problem !== null) problems.push(problem);
   if (records.length === 0 && problems.length === searched.length && problems.length > 0) throw problems[0]!;
   const ends = new Map(searched.map(({ partition, highWatermark }) => [partition, highWatermark]));

@@ -11,7 +11,7 @@ import { readValidated } from "./request_body.ts";
 import { noQuerySchema } from "./schemas.ts";
 
 const time = z.number().int().min(0);
-const ruleSchema = aclRuleSchema.meta({ id: "AclRule" });
+export const ruleSchema = aclRuleSchema.meta({ id: "AclRule" });
 
 export const createTokenBodySchema = z.lazy(() =>
   z.strictObject({

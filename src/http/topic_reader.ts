@@ -185,7 +185,9 @@ export class TopicReader {
     const maxBytes = this.#app.memory.reserve(options.maxBytes);
     const release = (): void => parts.forEach(({ batches }) => batches.forEach(({ refCount }) => refCount?.release()));
     try {
-      return { ...await this.#fillPage(parts, { ...options, maxBytes }), release };
+      const page = await this.#fillPage(parts, { ...options, maxBytes });
+      if (page.records.length > 0) this.#app.broker.security.authorize("read", "topic", this.topic);
+      return { ...page, release };
     } catch (thrown) {
       release();
       throw thrown;

@@ -2,6 +2,14 @@ import type { ObjectStore } from "./object_store.ts";
 
 /** Outbound HTTP requests, and the signatures with which the broker authenticates them. */
 export interface OutboundHttp {
+  /**
+   * Sends a GET request for JSON, without following redirects. Fails with a `PlatformError` if the complete response does not
+   * arrive within `timeoutMs`, or if its body is larger than `bytesMax`.
+   */
+  get(
+    url: string,
+    limits: { readonly timeoutMs: number; readonly bytesMax: number },
+  ): Promise<{ readonly status: number; readonly text: string }>;
   /** Sends a PUT request. Fails with a `PlatformError` if no response arrives within `timeoutMs`. */
   put(url: string, body: Uint8Array, options: PutOptions): Promise<PutResponse>;
   /** Returns the 64-byte Ed25519 signature (RFC 8032) of a message. Any 32 bytes are a valid private key. */

@@ -3,6 +3,7 @@ import type { Clock } from "./clock.ts";
 import type { Compression } from "./compression.ts";
 import type { Disk } from "./disk.ts";
 import type { HttpServer } from "./http_server.ts";
+import type { Jwt } from "./jwt.ts";
 import type { Network } from "./network.ts";
 import type { OutboundHttp } from "./outbound_http.ts";
 import type { Pbkdf2 } from "./pbkdf2.ts";
@@ -33,6 +34,8 @@ export interface Platform {
   /** The host's file system, even if `disk` is in memory. Used to read certificates. */
   readonly files: Disk;
   readonly httpServer: HttpServer;
+  /** Needed only for signed tokens. */
+  readonly jwt?: Jwt;
   readonly network: Network;
   /** Absent in the simulator. Push subscriptions use `network` instead. */
   readonly outbound?: OutboundHttp;

@@ -2,6 +2,7 @@
 import { type Acl, type AclFilter, type AclRule, ANY_NAME, type Operation, type Resource } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Owner } from "../base/fair_share.ts";
+import type { Cancel } from "../platform/clock.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
 import type { AuditLog } from "./audit_log.ts";
 
@@ -53,6 +54,13 @@ export interface Authorizer {
   authenticationError(): SentinelError | null;
   /** A null `name` checks whether the operation is allowed on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
+  /** The wall time at which the credentials expire. Absent if they do not. */
+  readonly expiresMs?: number | undefined;
+  /**
+   * Calls `onChange` whenever the credentials may have ended or the permissions may have changed, until it is canceled.
+   * Throws `overloaded` if the principal has too many waiting reads. Absent if neither can happen.
+   */
+  readonly watch?: (onChange: () => void) => Cancel;
   /** Receives the client's denied requests and administrative changes. */
   readonly audit?: AuditLog | undefined;
 }
@@ -78,6 +86,24 @@ export function aclAuthorizer(
     authenticationError,
     allows: (operation, resource, name) =>
       authenticationError() === null && isAllowed(rules(), operation, resource, name),
+  };
+}
+
+/** Allows what both a signing key's rules and its token's rules allow. Otherwise like `aclAuthorizer`. */
+export function mintedAuthorizer(
+  keyRules: readonly AclRule[],
+  tokenRules: readonly AclRule[],
+  principal: Principal,
+  authenticationError: () => SentinelError | null,
+): Authorizer {
+  return {
+    principal,
+    authenticationError,
+    allows: (operation, resource, name) =>
+      authenticationError() === null &&
+      (name === null
+        ? isAllowedSomewhere(intersection(keyRules, tokenRules, operation, resource), operation, resource)
+        : isAllowed(keyRules, operation, resource, name) && isAllowed(tokenRules, operation, resource, name)),
   };
 }
 
@@ -166,6 +192,16 @@ function isAllowedSomewhere(rules: readonly Rule[], operation: Operation, resour
   return ofResource.some((rule) =>
     rule.permission === "allow" && allows(rule, operation) && !denied.some((deny) => coversAll(deny, rule))
   );
+}
+
+/** Returns rules that allow the operation exactly where both lists do. Two patterns are either disjoint or nested. */
+function intersection(left: readonly Rule[], right: readonly Rule[], operation: Operation, resource: Resource): Rule[] {
+  const grants = (rule: Rule) => rule.resource === resource && rule.permission === "allow" && allows(rule, operation);
+  const within = (inner: readonly Rule[], outer: readonly Rule[]) =>
+    inner.filter((rule) =>
+      rule.permission === "deny" || (grants(rule) && outer.some((other) => grants(other) && coversAll(other, rule)))
+    );
+  return [...within(left, right), ...within(right, left)];
 }
 
 /** Whether `outer` matches every name that `inner` matches. */

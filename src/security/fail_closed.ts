@@ -22,10 +22,10 @@ export function failClosed({ type, id, name, principal, permission }: MetadataRe
     } is removed; set a password to create the user again`;
     return { records: [{ type, name, removed: true }], consequence };
   }
-  if (type === "token" && typeof id === "string") {
+  if ((type === "token" || type === "signing_key") && typeof id === "string") {
     return {
       records: [{ type, id, removed: true }],
-      consequence: `Token ${JSON.stringify(id.slice(0, 100))} is revoked`,
+      consequence: `${type === "token" ? "Token" : "Signing key"} ${JSON.stringify(id.slice(0, 100))} is revoked`,
     };
   }
   if (type === "quota") {

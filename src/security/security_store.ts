@@ -17,20 +17,34 @@ import type { Quota, QuotaChange } from "../base/quota.ts";
 import { encodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import type { MetadataLog, MetadataRecord } from "../metadata/metadata_log.ts";
 import type { Clock } from "../platform/clock.ts";
+import type { Jwt } from "../platform/jwt.ts";
 import type { Random } from "../platform/random.ts";
 import { type ScramCredential, scramKeys, type ScramMechanism } from "../sasl/scram.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
 import { Mutex } from "../base/async.ts";
-import type { AclListing, NewToken, SaltedPassword, SecurityApi, TokenDescription, UserDescription } from "./types.ts";
+import type {
+  AclListing,
+  CreatedSigningKey,
+  NewSigningKey,
+  NewToken,
+  SaltedPassword,
+  SecurityApi,
+  SigningKeyDescription,
+  TokenDescription,
+  UserDescription,
+} from "./types.ts";
 import {
   aclRecord,
   SecurityTable,
+  type SigningKeyEntry,
+  signingKeyRecord,
   type TokenEntry,
   tokenRecord,
   type UserEntry,
   userRecord,
 } from "./security_table.ts";
 import { matchesFilter } from "./authorizer.ts";
+import { CredentialWatchers } from "./credential_watchers.ts";
 import { type ClientQuota, quotaRecord, Quotas, UNLIMITED } from "./quotas.ts";
 
 /** The prefix lets people and secret scanners recognize a leaked token. */
@@ -38,6 +52,8 @@ const TOKEN_PREFIX = "sentinel_token_";
 const TOKEN_BYTES = 32;
 const TOKEN = /^sentinel_token_[A-Za-z0-9_-]{43}$/;
 const TOKEN_ID_BYTES = 6;
+const SIGNING_KEY_PREFIX = "sentinel_key_";
+const SIGNING_KEY_ID_BYTES = 9;
 /** A name can contain any character except control characters and line or paragraph separators. */
 const NAME = /^[^\p{Cc}\p{Zl}\p{Zp}]+$/u;
 const HASH_BYTES: Readonly<Record<ScramMechanism, number>> = { "SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64 };
@@ -68,11 +84,18 @@ export interface SecurityStoreOptions {
   readonly random: Random;
   /** Whether clients must authenticate. If false, credentials cannot be created, because they would not be enforced. */
   readonly isAuthRequired: boolean;
+  /** Generates signing keys. */
+  readonly jwt?: Jwt | undefined;
+  /** The prefixes of the OIDC issuers. No local name may start with one. */
+  readonly reservedPrefixes?: readonly string[] | undefined;
   /** Called when the first ACL is created. From then on, users can do only what ACLs allow. */
   readonly onFirstAcl?: () => void;
 }
 
-export class SecurityStore implements Omit<SecurityApi, "authorize"> {
+export class SecurityStore implements Omit<SecurityApi, "authorize" | "revokeSigningKey"> {
+  /** The clock by which credentials expire. */
+  readonly clock: Clock;
+  readonly watchers: CredentialWatchers;
   readonly #options: SecurityStoreOptions;
   readonly #table = new SecurityTable();
   readonly #quotas: Quotas;
@@ -84,19 +107,26 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
 
   constructor(options: SecurityStoreOptions) {
     this.#options = options;
+    this.clock = options.clock;
+    this.watchers = new CredentialWatchers(options.clock);
     this.#quotas = new Quotas(options.clock);
   }
 
   get size(): number {
-    return this.#table.users.size + this.#table.tokens.size + this.#table.aclCount + this.#quotas.size;
+    return this.#table.users.size + this.#table.tokens.size + this.#table.signingKeys.size + this.#table.aclCount +
+      this.#quotas.size;
   }
 
   /** See `SecurityTable.apply`. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#quotas.clear();
-    if (record.type !== "quota") return this.#table.apply(record);
-    this.#quotas.apply(record);
-    return true;
+    if (record.type === "quota") {
+      this.#quotas.apply(record);
+      return true;
+    }
+    const isHandled = this.#table.apply(record);
+    if (isHandled || record.type === "snapshot") this.watchers.notify();
+    return isHandled;
   }
 
   /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
@@ -139,7 +169,8 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
 
   /** Returns an error if a previously found token has since been revoked or has expired, otherwise null. */
   validateToken(entry: TokenEntry): SentinelError | null {
-    if (this.#table.tokens.get(entry.id) !== entry) {
+    // Compare hashes, because loading a snapshot replaces every entry.
+    if (this.#table.tokens.get(entry.id)?.hash !== entry.hash) {
       return new SentinelError("unauthenticated", `Token ${entry.name} was revoked`);
     }
     if (entry.expiresMs === null || this.#options.clock.nowMs() < entry.expiresMs) return null;
@@ -151,6 +182,15 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
   userOf(name: string): UserEntry | undefined {
     if (this.#notReadyError !== null) throw this.#notReadyError;
     return this.#table.users.get(name);
+  }
+
+  signingKeyOf(id: string): SigningKeyEntry | undefined {
+    return this.#table.signingKeys.get(id);
+  }
+
+  /** Whether a name belongs to an OIDC issuer. */
+  isReservedName(name: string): boolean {
+    return this.#options.reservedPrefixes?.some((prefix) => name.startsWith(prefix)) === true;
   }
 
   /** Changes whenever the result of `rulesOf` may have changed. */
@@ -166,6 +206,16 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
     );
   }
 
+  /**
+   * Like `rulesOf`, for the principal of an OIDC token. Anyone can obtain a token from a public issuer, so only allow rules
+   * that name the principal apply.
+   */
+  rulesOfOidcUser(user: string, address: string): readonly (AclRule | Acl)[] {
+    return this.rulesOf(user, address).filter((rule) =>
+      rule.permission === "deny" || ("principal" in rule && rule.principal !== EVERY_USER)
+    );
+  }
+
   /** Returns a user's quota tracker on this node. `clientId` is empty if the client reports none. */
   quotaFor(user: string, clientId: string): ClientQuota {
     return this.#quotas.quotaFor(user, clientId);
@@ -177,7 +227,7 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
     { name, rules, expiresMs }: NewToken,
   ): Promise<{ readonly token: string; readonly description: TokenDescription }> {
     return this.#changeCredentials(async () => {
-      assertName(name, "token", "invalid_parameter");
+      this.#assertLocalName(name, "token", "invalid_parameter");
       if (rules.length === 0) throw new SentinelError("invalid_parameter", "A token requires at least one rule");
       if (this.#table.tokens.size >= LIMITS.tokensMax) {
         throw new SentinelError(
@@ -206,9 +256,50 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
     });
   }
 
+  createSigningKey({ name, rules, maxTtlSeconds }: NewSigningKey): Promise<CreatedSigningKey> {
+    return this.#changeCredentials(async () => {
+      this.#assertLocalName(name, "signing key", "invalid_parameter");
+      if (rules.length === 0 || rules.some(({ resource }) => resource === "cluster")) {
+        throw new SentinelError("invalid_parameter", "A signing key requires rules, and only on topics and groups");
+      }
+      const { mintedTtlSecondsMax: ttlMax, signingKeysMax: keysMax } = LIMITS;
+      if (!(maxTtlSeconds >= 1 && maxTtlSeconds <= ttlMax)) {
+        throw new SentinelError("invalid_parameter", `maxTtlSeconds must be from 1 to ${ttlMax}, got ${maxTtlSeconds}`);
+      }
+      if (this.#table.signingKeys.size >= keysMax) {
+        throw new SentinelError(
+          "overloaded",
+          `The limit of ${keysMax} signing keys has been reached. Revoke unused keys`,
+        );
+      }
+      const { x, y, d } = await this.#options.jwt!.generateKey();
+      const publicKey = { kty: "EC", crv: "P-256", x, y };
+      const id = this.#randomString(SIGNING_KEY_ID_BYTES);
+      const description = { id, name, rules, maxTtlSeconds, createdMs: this.clock.nowMs() };
+      await this.#append(signingKeyRecord({ ...description, publicKey }));
+      const jwk = new TextEncoder().encode(JSON.stringify({ ...publicKey, d, kid: id }));
+      return { key: SIGNING_KEY_PREFIX + encodeBase64Url(jwk), description };
+    });
+  }
+
+  signingKeys(): readonly SigningKeyDescription[] {
+    return [...this.#table.signingKeys.values()].map(({ publicKey: _, ...description }) => description);
+  }
+
+  /** Fails with `unknown_signing_key`. */
+  removeSigningKey(id: string): Promise<void> {
+    return this.#serialized(async () => {
+      if (!this.#table.signingKeys.has(id)) {
+        // The id is not quoted, in case the caller has sent the private key instead.
+        throw new SentinelError("unknown_signing_key", "No signing key has this ID. List them with sentinel keys");
+      }
+      await this.#append({ type: "signing_key", id, removed: true });
+    });
+  }
+
   setPasswords(user: string, passwords: readonly SaltedPassword[]): Promise<void> {
     return this.#changeCredentials(async () => {
-      assertName(user, "user", "invalid_credential");
+      this.#assertLocalName(user, "user", "invalid_credential");
       if (user === ADMIN) {
         throw new SentinelError(
           "invalid_credential",
@@ -299,6 +390,21 @@ export class SecurityStore implements Omit<SecurityApi, "authorize"> {
     });
   }
 
+  #assertLocalName(name: string, what: string, code: "invalid_parameter" | "invalid_credential"): void {
+    if (!isValidName(name)) {
+      throw new SentinelError(
+        code,
+        `A ${what} name must be a single line of 1 to ${LIMITS.userNameCharsMax} characters`,
+      );
+    }
+    if (this.isReservedName(name)) {
+      throw new SentinelError(
+        code,
+        `The ${what} name ${name} starts with the prefix of an OIDC issuer. Choose another`,
+      );
+    }
+  }
+
   #ensureCapacityFor(acls: readonly Acl[]): void {
     const { aclsMax, aclsPerUserMax } = LIMITS;
     if (this.#table.aclCount + acls.length > aclsMax) {
@@ -352,10 +458,9 @@ function describeToken({ id, name, rules, createdMs, expiresMs }: TokenEntry): T
   return { id, name, rules, createdMs, expiresMs };
 }
 
-function assertName(name: string, what: string, code: "invalid_parameter" | "invalid_credential"): void {
-  if (NAME.test(name) && name.length <= LIMITS.userNameCharsMax && name.isWellFormed()) return;
-  const detail = `A ${what} name must be a single line of 1 to ${LIMITS.userNameCharsMax} characters`;
-  throw new SentinelError(code, detail);
+/** Whether a user, token, signing key or subject may have this name. */
+export function isValidName(name: string): boolean {
+  return NAME.test(name) && name.length <= LIMITS.userNameCharsMax && name.isWellFormed();
 }
 
 function credentialOf({ mechanism, iterations, salt, saltedPassword }: SaltedPassword): ScramCredential {

@@ -4,12 +4,17 @@ import { type Acl, aclRulesSchema, aclSchema } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import type { MetadataRecord } from "../metadata/metadata_log.ts";
+import type { Jwk } from "../platform/jwt.ts";
 import { SCRAM_MECHANISMS, type ScramCredential, type ScramMechanism } from "../sasl/scram.ts";
-import type { TokenDescription } from "./types.ts";
+import type { SigningKeyDescription, TokenDescription } from "./types.ts";
 
 export interface TokenEntry extends TokenDescription {
   /** SHA-256 of the token, in base64. */
   readonly hash: string;
+}
+
+export interface SigningKeyEntry extends SigningKeyDescription {
+  readonly publicKey: Jwk;
 }
 
 export interface UserEntry {
@@ -25,6 +30,17 @@ const tokenRecordSchema = z.lazy(() =>
     rules: aclRulesSchema,
     createdMs: z.number(),
     expiresMs: z.number().nullable(),
+  })
+);
+
+const signingKeyRecordSchema = z.lazy(() =>
+  z.object({
+    id: z.string(),
+    name: z.string(),
+    rules: aclRulesSchema,
+    maxTtlSeconds: z.number(),
+    createdMs: z.number(),
+    publicKey: z.object({ kty: z.literal("EC"), crv: z.literal("P-256"), x: z.string(), y: z.string() }),
   })
 );
 
@@ -50,6 +66,10 @@ const userRecordSchema = z.lazy(() =>
 
 export function tokenRecord({ id, name, hash, rules, createdMs, expiresMs }: TokenEntry): MetadataRecord {
   return { type: "token", id, name, hash, rules, createdMs, expiresMs };
+}
+
+export function signingKeyRecord(entry: SigningKeyEntry): MetadataRecord {
+  return { type: "signing_key", ...entry };
 }
 
 /** A user without credentials produces a record that removes the user. */
@@ -86,6 +106,7 @@ const NO_ACLS: ReadonlyMap<string, Acl> = new Map();
 export class SecurityTable {
   readonly #tokens = new Map<string, TokenEntry>();
   readonly #tokensByHash = new Map<string, TokenEntry>();
+  readonly #signingKeys = new Map<string, SigningKeyEntry>();
   readonly #users = new Map<string, UserEntry>();
   /** Keyed by principal, then by `keyOf`. */
   readonly #acls = new Map<string, Map<string, Acl>>();
@@ -95,6 +116,10 @@ export class SecurityTable {
 
   get tokens(): ReadonlyMap<string, TokenEntry> {
     return this.#tokens;
+  }
+
+  get signingKeys(): ReadonlyMap<string, SigningKeyEntry> {
+    return this.#signingKeys;
   }
 
   get users(): ReadonlyMap<string, UserEntry> {
@@ -142,6 +167,7 @@ export class SecurityTable {
       case "snapshot":
         this.#tokens.clear();
         this.#tokensByHash.clear();
+        this.#signingKeys.clear();
         this.#users.clear();
         this.#acls.clear();
         this.#aclCount = 0;
@@ -150,6 +176,9 @@ export class SecurityTable {
         return false;
       case "token":
         this.#applyToken(record);
+        return true;
+      case "signing_key":
+        this.#applySigningKey(record);
         return true;
       case "user":
         this.#applyUser(record);
@@ -166,7 +195,12 @@ export class SecurityTable {
   snapshot(): MetadataRecord[] {
     const acls = [...this.acls()].map(aclRecord);
     if (acls.length === 0 && this.#aclsEnforced) acls.push(ACLS_ENFORCED_MARKER);
-    return [...[...this.#users.values()].map(userRecord), ...acls, ...[...this.#tokens.values()].map(tokenRecord)];
+    return [
+      ...[...this.#users.values()].map(userRecord),
+      ...acls,
+      ...[...this.#tokens.values()].map(tokenRecord),
+      ...[...this.#signingKeys.values()].map(signingKeyRecord),
+    ];
   }
 
   #applyToken(record: MetadataRecord): void {
@@ -179,6 +213,12 @@ export class SecurityTable {
     const entry = readMetadata(tokenRecordSchema, "token", record);
     this.#tokens.set(entry.id, entry);
     this.#tokensByHash.set(entry.hash, entry);
+  }
+
+  #applySigningKey(record: MetadataRecord): void {
+    const id = String(record["id"]);
+    if (record["removed"] === true) this.#signingKeys.delete(id);
+    else this.#signingKeys.set(id, readMetadata(signingKeyRecordSchema, "signing_key", record));
   }
 
   #applyAcl(

@@ -3,7 +3,7 @@
  * resolves, and applies from the next request on.
  */
 import type { Acl, AclFilter, AclRule, Operation, Resource } from "../base/acl_rule.ts";
-import type { TimestampMs } from "../base/ids.ts";
+import type { NodeId, TimestampMs } from "../base/ids.ts";
 import type { Quota, QuotaChange } from "../base/quota.ts";
 import type { ScramMechanism } from "../sasl/scram.ts";
 import type { ClientQuota } from "./quotas.ts";
@@ -23,6 +23,27 @@ export interface NewToken {
   readonly name: string;
   readonly rules: readonly AclRule[];
   readonly expiresMs: TimestampMs | null;
+}
+
+export interface NewSigningKey {
+  /** Need not be unique. Keys with the same name share quotas and limits, so a key can be rotated. */
+  readonly name: string;
+  /** The most that the key's tokens can do. */
+  readonly rules: readonly AclRule[];
+  /** Tokens that expire later than this from now are rejected. */
+  readonly maxTtlSeconds: number;
+}
+
+/** A key with which an application mints tokens. The broker stores only its public half. */
+export interface SigningKeyDescription extends NewSigningKey {
+  readonly id: string;
+  readonly createdMs: TimestampMs;
+}
+
+export interface CreatedSigningKey {
+  /** `sentinel_key_` followed by the private JWK (RFC 7517) as JSON in base64url. */
+  readonly key: string;
+  readonly description: SigningKeyDescription;
 }
 
 export interface UserDescription {
@@ -63,6 +84,19 @@ export interface SecurityApi {
   tokens(): readonly TokenDescription[];
   /** Fails with `unknown_token`. */
   revokeToken(id: string): Promise<void>;
+
+  /**
+   * This is the only time that the private key is returned. Fails with `invalid_parameter`, `overloaded` or
+   * `security_disabled`.
+   */
+  createSigningKey(request: NewSigningKey): Promise<CreatedSigningKey>;
+  /** Returns all signing keys in creation order. */
+  signingKeys(): readonly SigningKeyDescription[];
+  /**
+   * Ends every token of a key. Returns the nodes that could not be reached, which accept the key until they have caught up.
+   * Fails with `unknown_signing_key`.
+   */
+  revokeSigningKey(id: string): Promise<readonly NodeId[]>;
 
   /**
    * Creates a user, or replaces its credentials for the given mechanisms. Fails with `invalid_credential`, `overloaded`

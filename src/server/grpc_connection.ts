@@ -16,7 +16,7 @@ export interface GrpcConnectionOptions {
   readonly clock: Clock;
   readonly share: BudgetShare;
   readonly openSession: (hooks: GrpcSessionHooks, peer: string, tls: TlsPeer | null) => GrpcSession;
-  /** Called after each read once a call has presented valid credentials. */
+  /** Called after each read and before each write once a call has presented valid credentials. */
   readonly onAuthenticated: () => void;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
@@ -167,6 +167,8 @@ export class GrpcConnection {
       while (true) {
         const slices = this.#session.take(WRITE_BYTES_MAX);
         if (slices.length === 0) break;
+        // A signed token may have been verified since the last read.
+        if (!this.#session.isUnauthenticated) this.#options.onAuthenticated();
         this.#writingBytes = slices.reduce((sum, slice) => sum + slice.length, 0);
         this.#hold();
         await this.#connection.write(slices);

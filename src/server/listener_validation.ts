@@ -69,6 +69,12 @@ export function validateTlsConfig({ tlsCert, tlsKey, tlsClientCa }: Settings): v
   }
 }
 
+/** Throws `invalid_parameter` if OIDC issuers are configured but no token would be checked. */
+export function validateOidc({ oidc = [], secretFile }: Settings): void {
+  if (oidc.length === 0 || secretFile !== undefined) return;
+  throw new SentinelError("invalid_parameter", "--oidc requires --secret-file, which enables authentication");
+}
+
 /** Returns a warning if other hosts can connect without TLS, otherwise null. */
 export function plainTextWarning({ host, tlsCert }: Settings): string | null {
   if (tlsCert !== undefined || isLoopbackHost(host)) return null;

@@ -50,6 +50,7 @@ import {
   validateAdvertised,
   validateCluster,
   validateListener,
+  validateOidc,
   validateTlsConfig,
 } from "./listener_validation.ts";
 import { advertisedAddress, dashboardUrl, HTTP_LIMITS, type ListenerPlan, plannedListeners } from "./listeners.ts";
@@ -109,6 +110,7 @@ export async function startServer(
   validateListener(settings);
   validateAdvertised(settings.host, settings.port, settings.advertise ?? settings.cluster?.[0]);
   validateTlsConfig(settings);
+  validateOidc(settings);
   const warning = plainTextWarning(settings);
   if (warning !== null) hooks.log("warn", warning);
   for (const { name, address, isEncrypted } of plannedListeners(settings)) {
@@ -184,6 +186,8 @@ async function startParts(
     platform,
     adminPasswords,
     audit: new AuditLog(clock, hooks.log),
+    oidc: settings.oidc,
+    onWarning: (message) => hooks.log("warn", message),
   });
   // Kafka clients connect to the leaders themselves, so their requests are not forwarded.
   const kafkaAuthenticator = authenticator.to(broker);
@@ -354,6 +358,7 @@ class ServerParts implements Server {
     const requestsMs = deadlineMs * 0.8;
     await Promise.all([...this.#binaryListeners, this.#httpListener].map((listener) => listener?.stop(requestsMs)));
     for (const cancel of this.#cancelTimers) cancel();
+    this.#authenticator.close();
     this.#authenticator.audit?.flush();
     await Promise.all([this.#bucket?.close(), this.broker.close()]);
     await this.#node?.close();
@@ -365,12 +370,13 @@ class ServerParts implements Server {
     if (!authenticator.requiresCredentials) return { broker: authenticator.anonymous };
     return {
       broker: authenticator.anonymous,
-      brokerFor: auditRequests(authenticator.audit!, protocol, ({ authorization, certificateName, peer }) => {
+      brokerFor: auditRequests(authenticator.audit!, protocol, ({ authorization, urlToken, certificateName, peer }) => {
         const { notReadyError } = this.broker.securityStore;
         if (notReadyError !== null) throw notReadyError;
+        if (urlToken !== undefined) return authenticator.byBearerToken(urlToken, addressOfPeer(peer), true);
         return authorization === null && certificateName !== null
           ? authenticator.byCertificate(certificateName, addressOfPeer(peer))
-          : authenticator.byToken(bearerToken(authorization));
+          : authenticator.byBearerToken(bearerToken(authorization), addressOfPeer(peer));
       }),
     };
   }
@@ -379,9 +385,9 @@ class ServerParts implements Server {
   #openSaslSession(protocol: "kafka" | "native", peer: string, tls: TlsPeer | null): SaslSession | null {
     const authenticator = protocol === "kafka" ? this.#kafkaAuthenticator : this.#authenticator;
     if (!authenticator.requiresCredentials) return null;
-    const { clock, random } = this.#platform;
+    const { random } = this.#platform;
     const isPrivate = tls !== null || isLoopbackHost(peer.slice(0, peer.lastIndexOf(":")));
-    return new SaslSession({ authenticator, clock, random }, {
+    return new SaslSession({ authenticator, clock: this.broker.clusterClock, random }, {
       protocol,
       peer,
       isPrivate,

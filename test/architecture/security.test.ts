@@ -40,6 +40,8 @@ test("outbound connections are opened only by code that uses operator-configured
     "src/client/native/native_client.ts",
     // `--push-allow`
     "src/coordinator/subscription/endpoint_connector.ts",
+    // `--oidc`
+    "src/security/oidc_keys.ts",
     // `--metadata-push`
     "src/server/metadata_push.ts",
     // `--cluster`

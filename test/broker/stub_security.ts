@@ -9,6 +9,9 @@ const disabled = (): Promise<never> =>
 export const NO_SECURITY: SecurityApi = {
   allowed: (operations) => operations,
   authorize: () => {},
+  createSigningKey: disabled,
+  signingKeys: () => [],
+  revokeSigningKey: disabled,
   acls: () => ({ acls: [], aclsEnforced: false }),
   createAcls: disabled,
   deleteAcls: disabled,

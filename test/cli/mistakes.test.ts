@@ -79,6 +79,22 @@ test("tokens revoke accepts an ID that starts with a dash", async () => {
   match((await broker.run("tokens", "create", "--metric")).errors, /unknown flag --metric/);
 });
 
+test("keys creates, lists and revokes a signing key, and rejects incomplete flags", async () => {
+  await using broker = await startSecuredBroker();
+  for (
+    const flags of ["--read t", "--name web", "--name web --read t --max-ttl 25h", "--name web --read t --max-ttl 60"]
+  ) {
+    equal((await broker.run("keys", "create", ...flags.split(" "))).code, 2, flags);
+  }
+  const created = await broker.run("keys", "create", "-name", "web", "-read", "chat-*", "-max-ttl", "15m");
+  match(created.out, /^sentinel_key_[\w-]+\n$/);
+  const [, id] = /^ {2}(\S+) web: read topic chat-\*; tokens last at most 900 s$/m.exec(
+    (await broker.run("keys")).out,
+  )!;
+  equal((await broker.run("keys", "revoke", id!)).code, 0);
+  match((await broker.run("keys", "revoke", "-w5ndioa_bcd")).errors, /unknown_signing_key/);
+});
+
 test("--broker with a secured dashboard URL works with a token and explains other credentials", async () => {
   await using broker = await startSecuredBroker();
   const list = (...args: readonly string[]) => cli(["topics", "list", "--broker", broker.http, ...args]);

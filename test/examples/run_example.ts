@@ -10,6 +10,7 @@ const ROOT = new URL("../../", import.meta.url);
 const ENTRIES: Readonly<Record<string, string>> = {
   "@sentinel-log/broker": "adapters/web/client.ts",
   "@sentinel-log/broker/cbor": "adapters/web/cbor_client.ts",
+  "@sentinel-log/broker/tokens": "adapters/web/tokens.ts",
   "@sentinel-log/broker/testing": `adapters/${"Deno" in globalThis ? "deno" : "bun"}/testing.ts`,
 };
 /** The broker address that all documentation uses. */

@@ -9,6 +9,7 @@ import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
+import { TOKEN_MUTANTS } from "./token_mutants.ts";
 import { LSM_MUTANTS } from "./lsm_mutants.ts";
 
 const RECOVERY = "src/storage/segments/recover_segments.ts";
@@ -273,4 +274,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
   ...EDGE_MUTANTS,
+  ...TOKEN_MUTANTS,
 ];

@@ -135,7 +135,7 @@ test("each HTTP route checks the ACLs in required_acls.ts and runs no protected 
     deepEqual([...authorizer.checked].sort(), required, route);
     // These routes fail for other reasons: the key does not exist, and tokens and ACLs require authentication to be
     // enabled.
-    ok(status < 300 || /\/(?:keys|tokens|acls)/.test(route), `${route}: ${status}`);
+    ok(status < 300 || /\/(?:keys|signing-keys|tokens|acls)/.test(route), `${route}: ${status}`);
     if (deniedStatus >= 300) equal(deniedStatus, 403, route);
   }
 });

@@ -39,7 +39,7 @@ export class KafkaConnection {
 
   async plain(user: string, password: string): Promise<number> {
     const handshake = await this.ask(saslHandshakeApi, 1, { mechanism: "PLAIN" });
-    deepEqual(handshake, { errorCode: 0, mechanisms: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] });
+    deepEqual(handshake, { errorCode: 0, mechanisms: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER"] });
     const response = await this.ask(saslAuthenticateApi, 2, {
       authBytes: new TextEncoder().encode(`\0${user}\0${password}`),
     });

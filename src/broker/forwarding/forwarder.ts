@@ -138,10 +138,15 @@ export class Forwarder {
     }
   }
 
-  /** Resolves when every node that is up has applied the metadata that this node has, or after `metadataLagMsMax`. */
-  async waitForOthersToCatchUp(): Promise<void> {
+  /**
+   * Resolves when every node that is up has applied the metadata that this node has, or after `metadataLagMsMax`.
+   * Returns the nodes that are down or did not confirm it.
+   */
+  async waitForOthersToCatchUp(): Promise<NodeId[]> {
+    const down = this.#options.view?.down.map(({ id }) => id) ?? [];
     // A node catches up before it serves an RPC, and this RPC does nothing for an empty list of topics.
-    await this.callOthers("ownPartitions", [[]]);
+    const failed = await this.callOthers("ownPartitions", [[]]);
+    return [...down, ...failed.map(({ node }) => node)].sort((left, right) => left - right);
   }
 
   /** Calls every other node that is up, waiting `metadataLagMsMax` at most. Returns the calls that failed. */

@@ -17,8 +17,8 @@ import type {
 } from "../../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../../coordinator/group/lag.ts";
 import { deadLetterTopic } from "../../coordinator/group/lease/dead_letters.ts";
-import type { AcquireRequest, QuotaOwner } from "../../coordinator/group/lease/leases_api.ts";
-import type { LeaseChange } from "../../coordinator/group/lease/types.ts";
+import type { AcquiredLease, AcquireRequest, QuotaOwner } from "../../coordinator/group/lease/leases_api.ts";
+import { type LeaseChange, parseLeaseToken } from "../../coordinator/group/lease/types.ts";
 import {
   type GroupListing,
   joinFailure,
@@ -243,6 +243,13 @@ export const LEASE_OPERATIONS = {
     rpcName: "takeLeases",
     idempotent: true,
     waitMs: ([, request]) => request.waitMs,
+    delivery: {
+      waits: ([, request]) => request.waitMs > 0,
+      withhold: (_caller, [groupId], leases, denial, node) => {
+        releaseLeases(node, groupId, leases);
+        throw denial;
+      },
+    },
     quota: {
       key: "consumer_byte_rate",
       resultBytes: (leases) => sum(leases.flatMap(({ records }) => records.map((each) => recordBytes(each, 0, 0)))),
@@ -295,6 +302,14 @@ export const GROUP_RPCS = {
 /** Routes an operation to the group's coordinator through the `ofGroup` RPC, under the wire name `groupMethod`. */
 function ofGroup(groupMethod: string) {
   return { route: "group_coordinator", rpcName: "ofGroup", groupMethod } as const;
+}
+
+/** Returns leases that no worker has received, so that their records need not wait for the leases to expire. */
+function releaseLeases(node: BrokerNode, groupId: string, leases: readonly AcquiredLease[]): void {
+  const changes = leases.map(({ token }): LeaseChange => (
+    { kind: "nack", claim: parseLeaseToken(token), delayMs: 0, isDead: false }
+  ));
+  if (changes.length > 0) node.router.run(LEASE_OPERATIONS.change, [groupId, changes]).catch(() => {});
 }
 
 // -- Authorization ----------------------------------------------------------------------------------------------------

@@ -85,6 +85,24 @@ interface ClientSteps<Args, Result> {
   readonly withOwner?: (args: Args, owner: string) => Tuple<Args>;
   /** Wraps the rest of the call, `next`, in a step that depends on the caller, such as authorizing individual items. */
   readonly intercept?: (caller: Caller, args: Args, next: (args: Args) => Result) => Result;
+  /**
+   * Required for an operation that returns records. The caller is authorized again when the result is ready, and a wait
+   * ends as soon as the caller's credentials or permissions do.
+   */
+  readonly delivery?: {
+    /** Whether this call of a cancelable operation may wait. */
+    readonly waits?: (args: Args) => boolean;
+    /** Defaults to `acl`, which must then be a function. */
+    readonly recheck?: AclCheck<Args>;
+    /** Releases what a denied caller must not get, and returns the rest or throws. The default throws `denial`. */
+    readonly withhold?: (
+      caller: Caller,
+      args: Args,
+      value: Resolved<Result>,
+      denial: SentinelError,
+      node: BrokerNode,
+    ) => Resolved<Result>;
+  };
   /** Returns the audit log line for a successful call, or null for none. It must not contain tokens or passwords. */
   readonly audit?: (args: Args, value: Resolved<Result>) => string | null;
 }

@@ -34,7 +34,15 @@ import type { BrokerNode } from "../broker_node.ts";
 import type { Caller } from "../caller.ts";
 import { ScatterFetch } from "../forwarding/scatter_fetch.ts";
 import { produceDeduplicated } from "./deduplication.ts";
-import { cancelableOperation, internalOperation, onCluster, onTopic, operation, syncOperation } from "./operation.ts";
+import {
+  cancelableOperation,
+  firstDenial,
+  internalOperation,
+  onCluster,
+  onTopic,
+  operation,
+  syncOperation,
+} from "./operation.ts";
 import { TOPIC_OPERATIONS, topicConfigEntries } from "./topics.ts";
 
 export const RECORD_OPERATIONS = {
@@ -148,6 +156,17 @@ export const RECORD_OPERATIONS = {
     },
     withOwner: ([request], owner) => [{ ...request, owner }],
     intercept: fetchAuthorizedPartitions,
+    delivery: {
+      waits: ([{ waitMs }]) => waitMs > 0,
+      recheck: (caller, [{ partitions }]) =>
+        firstDenial(partitions, ({ topic }) => caller.authorize("read", "topic", topic)),
+      withhold: (caller, [{ partitions }], fetched) =>
+        fetched.map((part, at) => {
+          if (part.error !== undefined || caller.allows("read", "topic", part.topic)) return part;
+          for (const { refCount } of part.batches) refCount?.release();
+          return deniedPartition(caller, partitions[at]!);
+        }),
+    },
   }),
 
   /** Returns the start or end of the log, or the first offset at or after a timestamp (the end if there is none). */
@@ -229,6 +248,7 @@ export const KEY_OPERATIONS = {
     handle: lookUpKey,
     acl: (caller, [{ topic }]) => caller.authorize("read", "topic", topic),
     route: (node, [request]) => forwardKeyLookup(node, request),
+    delivery: {},
     quota: { key: "consumer_byte_rate", resultBytes: ({ record }) => record === null ? 0 : recordBytes(record, 0, 0) },
     withOwner: ([request], owner) => [{ ...request, owner }],
   }),

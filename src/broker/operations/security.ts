@@ -6,12 +6,13 @@
  * revoked one must stop working on all of them.
  */
 import type { Acl, AclFilter, Operation as AclOperation, Resource } from "../../base/acl_rule.ts";
+import type { NodeId } from "../../base/ids.ts";
 import type { QuotaChange } from "../../base/quota.ts";
 import type { ScramMechanism } from "../../sasl/scram.ts";
 import { type ClientQuota, UNLIMITED } from "../../security/quotas.ts";
-import type { NewToken, SaltedPassword } from "../../security/types.ts";
+import type { NewSigningKey, NewToken, SaltedPassword } from "../../security/types.ts";
 import type { BrokerNode } from "../broker_node.ts";
-import { onCluster, operation, property, syncOperation } from "./operation.ts";
+import { internalOperation, onCluster, operation, property, syncOperation } from "./operation.ts";
 
 export const SECURITY_OPERATIONS = {
   /** Returns the subset of `operations` that the caller may perform on a resource. */
@@ -23,7 +24,10 @@ export const SECURITY_OPERATIONS = {
       operations.filter((each) => caller.allows(each, resource, name)),
   }),
 
-  /** Throws the error that a denied operation would, so that a request can be rejected before its body is read. */
+  /**
+   * Throws the error that a denied operation would. Handlers call it before they read a request's body, and before they send
+   * records that they have held across an `await`.
+   */
   authorize: syncOperation({
     handle: (_node: BrokerNode, _operation: AclOperation, _resource: Resource, _name: string): void => {},
     acl: (caller, [operation, resource, name]) => caller.authorize(operation, resource, name),
@@ -60,6 +64,33 @@ export const SECURITY_OPERATIONS = {
     rpcName: "revokeToken",
     awaitMetadata: "all_nodes",
     audit: ([id]) => `revoked token ${id}`,
+  }),
+
+  createSigningKey: operation({
+    handle: async (node: BrokerNode, request: NewSigningKey) => {
+      await node.requireFeature("signingKeys", "create a signing key");
+      return await node.router.run(SECURITY_RPCS.createSigningKey, [request]);
+    },
+    acl: onCluster("alter"),
+    route: "local",
+    audit: ([request], { description }) => `created signing key ${description.id}: ${JSON.stringify(request)}`,
+  }),
+
+  signingKeys: syncOperation({
+    handle: (node: BrokerNode) => node.security.signingKeys(),
+    acl: onCluster("alter"),
+    route: "local",
+  }),
+
+  revokeSigningKey: operation({
+    handle: async (node: BrokerNode, id: string): Promise<readonly NodeId[]> => {
+      await node.requireFeature("signingKeys", "revoke a signing key");
+      await node.router.run(SECURITY_RPCS.removeSigningKey, [id]);
+      return await node.forwarder.waitForOthersToCatchUp();
+    },
+    acl: onCluster("alter"),
+    route: "local",
+    audit: ([id]) => `revoked signing key ${id}`,
   }),
 
   setPasswords: operation({
@@ -130,5 +161,21 @@ export const SECURITY_OPERATIONS = {
     idempotent: true,
     awaitMetadata: "all_nodes",
     audit: ([changes]) => `changed quotas: ${JSON.stringify(changes)}`,
+  }),
+};
+
+export const SECURITY_RPCS = {
+  createSigningKey: internalOperation({
+    handle: (node: BrokerNode, request: NewSigningKey) => node.security.createSigningKey(request),
+    route: "controller",
+    rpcName: "createSigningKey",
+    awaitMetadata: "all_nodes",
+  }),
+
+  removeSigningKey: internalOperation({
+    handle: (node: BrokerNode, id: string) => node.security.removeSigningKey(id),
+    route: "controller",
+    rpcName: "removeSigningKey",
+    awaitMetadata: "this_node",
   }),
 };

@@ -7,16 +7,21 @@ import { encodeBase64Url } from "../../bytes/base64.ts";
 import type { Platform } from "../../platform/platform.ts";
 import {
   authenticateReply,
+  type CreateSigningKeyReply,
+  createSigningKeyReply,
   type CreateTokenReply,
   createTokenReply,
   deleteAclsReply,
   type ListAclsReply,
   listAclsReply,
   listQuotasReply,
+  type ListSigningKeysReply,
+  listSigningKeysReply,
   type ListTokensReply,
   listTokensReply,
   type ListUsersReply,
   listUsersReply,
+  revokeSigningKeyReply,
 } from "../../protocols/native/wire/security_messages.ts";
 import { emptyReply } from "../../protocols/native/wire/replies.ts";
 import { saltPassword, SCRAM_MECHANISMS, ScramClient } from "../../sasl/scram.ts";
@@ -80,6 +85,23 @@ export class SecurityAdmin {
 
   async revokeToken(id: string): Promise<void> {
     await this.#request("revokeToken", { id }, emptyReply);
+  }
+
+  /** Creates a key for minting tokens. Its private half is returned only once. */
+  createSigningKey(
+    request: { readonly name: string; readonly rules: readonly AclRule[]; readonly maxTtlSeconds: number },
+  ): Promise<CreateSigningKeyReply> {
+    const rules = request.rules.map((rule) => ({ ...rule }));
+    return this.#request("createSigningKey", { ...request, rules }, createSigningKeyReply);
+  }
+
+  async signingKeys(): Promise<ListSigningKeysReply["keys"]> {
+    return (await this.#request("listSigningKeys", {}, listSigningKeysReply)).keys;
+  }
+
+  /** Returns the nodes that could not be reached, which may accept the key until they have caught up. */
+  async revokeSigningKey(id: string): Promise<readonly number[]> {
+    return (await this.#request("revokeSigningKey", { id }, revokeSigningKeyReply)).unreachableNodes;
   }
 
   /** Creates a user or changes its password. The password is hashed locally and never sent to the broker. */

@@ -38,7 +38,10 @@ export const consume = grpcMethod(SENTINEL_FILE.service.methods.Consume, async (
   });
   while (!call.isOver) {
     const records = await reader.next();
-    if (records === null || !(await call.send(records))) return;
+    if (records === null) return;
+    // A slow client may have left these records in the read-ahead for a long time.
+    call.broker.security.authorize("read", "topic", topic);
+    if (!(await call.send(records))) return;
   }
 });
 

@@ -42,7 +42,7 @@ export interface CallHost {
 
 /** One gRPC call. Assembles request messages from the stream, runs the method, and ends the stream with a status. */
 export class GrpcCall implements StreamReceiver, CallContext {
-  readonly broker: GrpcServices["broker"];
+  broker: GrpcServices["broker"];
   readonly clock: GrpcServices["clock"];
   readonly compression: GrpcServices["compression"];
   readonly metadata: ReadonlyMap<string, string>;
@@ -55,6 +55,8 @@ export class GrpcCall implements StreamReceiver, CallContext {
   readonly #assembler: MessageAssembler;
   readonly #cancelDeadline: Cancel;
   isOver = false;
+  /** Set while the call's token is being verified. Until then, the call runs nothing and gets no more window. */
+  #authentication: Promise<void> | null = null;
   /** Serializes the processing of streamed request messages. */
   #work: Promise<void> = Promise.resolve();
   #messages = 0;
@@ -81,10 +83,12 @@ export class GrpcCall implements StreamReceiver, CallContext {
     method: GrpcMethod,
     metadata: ReadonlyMap<string, string>,
     services: GrpcServices,
+    broker: GrpcServices["broker"] | Promise<GrpcServices["broker"]>,
     host: CallHost,
   ) {
     this.#services = services;
-    this.broker = services.broker;
+    this.broker = broker instanceof Promise ? services.broker : broker;
+    if (broker instanceof Promise) this.#authentication = this.#authenticate(broker);
     this.clock = services.clock;
     this.compression = services.compression;
     this.metadata = metadata;
@@ -143,10 +147,23 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (this.isOver) return;
     if (this.#assembler.isInsideMessage && (!wasInside || this.#receivingSinceMs < 0)) this.#awaitMessage();
     this.#reportMemory();
-    if (this.needsWindow) {
-      this.#receivingSinceMs = -1;
-      this.#host.wantWindow(this);
+    this.#requestWindow();
+  }
+
+  #requestWindow(): void {
+    if (!this.needsWindow || this.#authentication !== null) return;
+    this.#receivingSinceMs = -1;
+    this.#host.wantWindow(this);
+  }
+
+  async #authenticate(broker: Promise<GrpcServices["broker"]>): Promise<void> {
+    try {
+      this.broker = await broker;
+    } catch (thrown) {
+      this.fail(asSentinelError(thrown));
     }
+    this.#authentication = null;
+    if (!this.isOver) this.#requestWindow();
   }
 
   /** Opens the flow-control window for the next part of a large message. */
@@ -160,7 +177,9 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (this.#assembler.isInsideMessage || this.#messages === 0) {
       const isMissing = this.#messages === 0 && !this.#assembler.isInsideMessage;
       // A client stream may be empty.
-      if (isMissing && this.#method.type.streamsRequests === true) return this.#end();
+      if (isMissing && this.#method.type.streamsRequests === true) {
+        return this.#authentication === null ? this.#end() : void this.#authentication.then(() => this.#end());
+      }
       return this.fail(
         new SentinelError("invalid_request", isMissing ? "missing request message" : "truncated request message"),
       );
@@ -258,6 +277,11 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#isWorking = true;
     this.#requestBytes = message.bytes.length;
     try {
+      if (this.#authentication !== null) {
+        this.#reportMemory();
+        await this.#authentication;
+        if (this.isOver) throw new SentinelError("unauthenticated", "The call ended before its token was verified");
+      }
       // An uncompressed message is handled synchronously, so that calls reach the broker in arrival order.
       const bytes = message.isCompressed ? await this.#decompress(message.bytes) : message.bytes;
       const startedMs = this.clock.monotonicMs();

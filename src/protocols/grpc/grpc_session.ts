@@ -2,6 +2,7 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ownerOfClient } from "../../broker/dispatcher.ts";
+import type { BrokerApi } from "../../broker/broker_api.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
 import { type GrpcServices, isPublicPath } from "./grpc_method.ts";
@@ -212,27 +213,32 @@ export class GrpcSession implements CallHost {
     if (this.isMemoryFull && this.#calls.size > 0) {
       return reject(stream, new SentinelError("overloaded", "request memory limit reached"));
     }
-    let services: GrpcServices;
+    let broker: BrokerApi | Promise<BrokerApi>;
     try {
-      services = this.#servicesFor(path, metadata);
+      broker = this.#brokerFor(path, metadata);
     } catch (thrown) {
       return reject(stream, asSentinelError(thrown));
     }
-    const call = new GrpcCall(stream, method, metadata, services, this);
+    const call = new GrpcCall(stream, method, metadata, this.#options, broker, this);
     stream.receiver = call;
     this.#calls.add(call);
     return true;
   }
 
-  /** Authenticates the call and returns services whose broker is restricted to the caller's permissions. */
-  #servicesFor(path: string, metadata: ReadonlyMap<string, string>): GrpcServices {
+  /** Authenticates the call and returns a broker that is restricted to the caller's permissions. */
+  #brokerFor(path: string, metadata: ReadonlyMap<string, string>): BrokerApi | Promise<BrokerApi> {
     const { brokerFor, certificateName = null, peer = "" } = this.#options;
-    if (brokerFor === undefined || isPublicPath(path)) return this.#options;
+    if (brokerFor === undefined || isPublicPath(path)) return this.#options.broker;
     const authorization = metadata.get("authorization") ?? null;
     const broker = brokerFor({ authorization, certificateName, peer });
-    this.#hasAuthenticated = true;
-    this.#owner = ownerOfClient(broker);
-    return { ...this.#options, broker };
+    const accept = (authenticated: BrokerApi): void => {
+      this.#hasAuthenticated = true;
+      this.#owner = ownerOfClient(authenticated);
+    };
+    // The call reports a failure.
+    if (broker instanceof Promise) broker.then(accept, () => {});
+    else accept(broker);
+    return broker;
   }
 
   #mayHoldMore(call: GrpcCall): boolean {

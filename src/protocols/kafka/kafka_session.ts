@@ -131,13 +131,17 @@ export class KafkaSession {
     if (isSchemaError(key)) return this.#reject(key.error);
     const handler = this.#registry.get(key.apiKey);
     if (handler === undefined) return this.#reject(`Unsupported API key ${key.apiKey}`);
-    const authError = this.#services.saslSession?.broker.authorizer.authenticationError() ?? null;
-    if (authError !== null && !PRE_AUTH_APIS.has(key.apiKey)) {
-      return this.#reject(`${handler.api.name} request rejected: ${authError.message}`);
-    }
+    const authFailure = this.#authFailure(handler);
+    if (authFailure !== null) return this.#reject(authFailure);
     const isSupported = key.apiVersion >= handler.versions.min && key.apiVersion <= handler.versions.max;
     if (isSupported || key.apiKey === apiVersionsApi.key) return { key, handler, body, refCount, cost };
     return this.#reject(`Unsupported version ${key.apiVersion} of ${handler.api.name}`);
+  }
+
+  /** Without valid credentials the connection is closed, because clients treat authorization errors as fatal. */
+  #authFailure({ api }: KafkaHandler): string | null {
+    const error = this.#services.saslSession?.broker.authorizer.authenticationError() ?? null;
+    return error === null || PRE_AUTH_APIS.has(api.key) ? null : `${api.name} request rejected: ${error.message}`;
   }
 
   #canStart({ handler }: AdmittedRequest): boolean {
@@ -161,6 +165,9 @@ export class KafkaSession {
       const { request, resolve } = this.#queue[0]!;
       if (this.#fatalError === null && !this.#canStart(request)) return;
       this.#queue.shift();
+      // The credentials may have ended while the request was queued.
+      const authFailure = this.#authFailure(request.handler);
+      if (authFailure !== null) this.#stop(authFailure);
       resolve(this.#fatalError === null ? this.#start(request) : Promise.reject(this.#fatalError));
     }
   }

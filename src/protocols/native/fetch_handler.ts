@@ -28,6 +28,7 @@ export async function handleFetch(context: HandlerContext, payload: Uint8Array):
     const fetched = await fetchPartition(context, request, maxBytes);
     if (fetched.error !== undefined) throw fetched.error;
     const { records, next } = await collectRecords(fetched, context.compression, request);
+    if (records.length > 0) context.broker.security.authorize("read", "topic", request.topic);
     const reply = encodeCbor({
       records: records.map((record) => recordToCbor(record)),
       next,

@@ -37,13 +37,16 @@ import {
   handleAlterQuotas,
   handleAuthenticate,
   handleCreateAcls,
+  handleCreateSigningKey,
   handleCreateToken,
   handleDeleteAcls,
   handleListAcls,
   handleListQuotas,
+  handleListSigningKeys,
   handleListTokens,
   handleListUsers,
   handleRemoveUser,
+  handleRevokeSigningKey,
   handleRevokeToken,
   handleSetPasswords,
 } from "./security_handlers.ts";
@@ -65,6 +68,7 @@ type SecurityMessageName = Extract<
   | "authenticate"
   | `${string}Token`
   | `${string}Tokens`
+  | `${string}SigningKey${"" | "s"}`
   | `${string}User`
   | `${string}Users`
   | `${string}Acls`
@@ -80,7 +84,12 @@ type GroupMessageName = Extract<
 const PRE_AUTH_APIS: ReadonlySet<MessageName> = new Set<MessageName>(["hello", "authenticate", "ping"]);
 
 /** Errors that reject a request before it reaches the broker. */
-const UNREAD_CODES: ReadonlySet<ErrorCode> = new Set(["invalid_request", "unsupported_version", "unauthenticated"]);
+const UNREAD_CODES: ReadonlySet<ErrorCode> = new Set([
+  "invalid_request",
+  "unsupported_version",
+  "unauthenticated",
+  "token_expired",
+]);
 
 /** Error messages may quote client input, so they are truncated to this length. */
 const MESSAGE_CHARS_MAX = 4_096;
@@ -225,6 +234,9 @@ export class NativeSession {
       case "createToken":
       case "listTokens":
       case "revokeToken":
+      case "createSigningKey":
+      case "listSigningKeys":
+      case "revokeSigningKey":
       case "setPasswords":
       case "listUsers":
       case "removeUser":
@@ -250,6 +262,12 @@ export class NativeSession {
         return handleListTokens(context, payload);
       case "revokeToken":
         return handleRevokeToken(context, payload);
+      case "createSigningKey":
+        return handleCreateSigningKey(context, payload);
+      case "listSigningKeys":
+        return handleListSigningKeys(context, payload);
+      case "revokeSigningKey":
+        return handleRevokeSigningKey(context, payload);
       case "setPasswords":
         return handleSetPasswords(context, payload);
       case "listUsers":

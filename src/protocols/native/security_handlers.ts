@@ -1,12 +1,14 @@
 /** Handlers for authentication and for administering users, ACLs, quotas and tokens. */
 import { SentinelError } from "../../base/errors.ts";
-import type { TokenDescription } from "../../security/types.ts";
+import type { SigningKeyDescription, TokenDescription } from "../../security/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import {
   alterQuotasRequest,
   type AuthenticateReply,
   authenticateRequest,
   createAclsRequest,
+  type CreateSigningKeyReply,
+  createSigningKeyRequest,
   type CreateTokenReply,
   createTokenRequest,
   type DeleteAclsReply,
@@ -15,11 +17,14 @@ import {
   listAclsRequest,
   type ListQuotasReply,
   listQuotasRequest,
+  type ListSigningKeysReply,
+  listSigningKeysRequest,
   type ListTokensReply,
   listTokensRequest,
   type ListUsersReply,
   listUsersRequest,
   removeUserRequest,
+  revokeSigningKeyRequest,
   revokeTokenRequest,
   setPasswordsRequest,
 } from "./wire/security_messages.ts";
@@ -53,6 +58,21 @@ export function handleListTokens({ broker }: HandlerContext, payload: Uint8Array
 export async function handleRevokeToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   await broker.security.revokeToken(readPayload(payload, revokeTokenRequest).id);
   return {};
+}
+
+export async function handleCreateSigningKey({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { key, description } = await broker.security.createSigningKey(readPayload(payload, createSigningKeyRequest));
+  return { key, description: encodeSigningKey(description) } satisfies CreateSigningKeyReply;
+}
+
+export function handleListSigningKeys({ broker }: HandlerContext, payload: Uint8Array): Payload {
+  readPayload(payload, listSigningKeysRequest);
+  return { keys: broker.security.signingKeys().map(encodeSigningKey) } satisfies ListSigningKeysReply;
+}
+
+export async function handleRevokeSigningKey({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { id } = readPayload(payload, revokeSigningKeyRequest);
+  return { unreachableNodes: [...await broker.security.revokeSigningKey(id)] };
 }
 
 export async function handleSetPasswords({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
@@ -102,4 +122,8 @@ export function handleListQuotas({ broker }: HandlerContext, payload: Uint8Array
 
 function encodeToken({ id, name, rules, createdMs, expiresMs }: TokenDescription) {
   return { id, name, rules: rules.map((rule) => ({ ...rule })), createdMs, expiresMs };
+}
+
+function encodeSigningKey({ id, name, rules, maxTtlSeconds, createdMs }: SigningKeyDescription) {
+  return { id, name, rules: rules.map((rule) => ({ ...rule })), maxTtlSeconds, createdMs };
 }

@@ -120,7 +120,7 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
   },
   allocateProducerId: {},
   authenticate: {
-    mechanism: (random) => random.pick(["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", ""]),
+    mechanism: (random) => random.pick(["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER", ""]),
     message: (random) => new TextEncoder().encode(random.pick(SASL_MESSAGES)),
   },
   createToken: {
@@ -131,6 +131,13 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
     expiresMs: (random) => random.pick([null, 0, -1, Number.MAX_SAFE_INTEGER]),
   },
   listTokens: {},
+  createSigningKey: {
+    name: anyText,
+    rules: (random) => [{ operation: "read", resource: random.pick(["topic", "cluster"]), name: nearlyTopic(random) }],
+    maxTtlSeconds: (random) => random.pick([0, 60, Number.MAX_SAFE_INTEGER]),
+  },
+  listSigningKeys: {},
+  revokeSigningKey: { id: anyText },
   revokeToken: { id: anyText },
   setPasswords: {
     user: anyText,
@@ -186,6 +193,9 @@ const SCHEMAS = {
   allocateProducerId: requests.allocateProducerIdRequest,
   authenticate: access.authenticateRequest,
   createToken: access.createTokenRequest,
+  createSigningKey: access.createSigningKeyRequest,
+  listSigningKeys: access.listSigningKeysRequest,
+  revokeSigningKey: access.revokeSigningKeyRequest,
   listTokens: access.listTokensRequest,
   revokeToken: access.revokeTokenRequest,
   setPasswords: access.setPasswordsRequest,

@@ -44,11 +44,16 @@ export const fetchHandler = defineHandler(fetchApi, {
     if (context.broker.security.quota.throttleTimeMs("consumer_byte_rate") === 0) {
       return fetchPlanned(request, plan, context);
     }
-    // Like Kafka, send a throttled client an empty response, with a session id only if the session already existed.
-    return { errorCode: KAFKA_ERRORS.NONE, sessionId: plan.isIncremental ? plan.session!.id : 0, responses: [] };
+    // Like Kafka, send a throttled client an empty response.
+    return emptyResponse(plan);
   },
   fail: failAll,
 });
+
+/** Has a session id only if the session already existed. */
+function emptyResponse({ session, isIncremental }: Pick<FetchPlan, "session" | "isIncremental">): FetchResponse {
+  return { errorCode: KAFKA_ERRORS.NONE, sessionId: isIncremental ? session!.id : 0, responses: [] };
+}
 
 function isFollower({ replicaId, replicaState }: FetchRequest): boolean {
   return replicaId >= 0 || replicaState.replicaId >= 0;
@@ -95,6 +100,10 @@ async function fetchPlanned(
   context.track(pending);
   try {
     const fetched = await pending.result;
+    // The credentials ended during the wait. An error would be fatal for the client, which can still authenticate again.
+    if (fetched.some(({ error }) => error?.definition.httpStatus === 401)) {
+      return emptyResponse({ session, isIncremental });
+    }
     const committedOnly = request.isolationLevel === READ_COMMITTED;
     const responses = new ResponseTopics();
     for (const [index, partition] of targets.entries()) {

@@ -31,6 +31,21 @@ export const listTokensReply = z.object({ tokens: z.array(tokenDescription) });
 
 export const revokeTokenRequest = z.object({ id: text });
 
+export const createSigningKeyRequest = z.lazy(() =>
+  z.object({ name: text, rules: aclRulesSchema, maxTtlSeconds: integer(1, LIMITS.mintedTtlSecondsMax) })
+);
+const signingKeyDescription = z.lazy(() =>
+  z.object({ id: text, name: text, rules: z.array(aclRuleSchema), maxTtlSeconds: time, createdMs: time })
+);
+export const createSigningKeyReply = z.lazy(() => z.object({ key: text, description: signingKeyDescription }));
+
+export const listSigningKeysRequest = z.object({});
+export const listSigningKeysReply = z.lazy(() => z.object({ keys: z.array(signingKeyDescription) }));
+
+export const revokeSigningKeyRequest = z.object({ id: text });
+/** The nodes that may accept the key until they have caught up. */
+export const revokeSigningKeyReply = z.lazy(() => z.object({ unreachableNodes: z.array(z.number()) }));
+
 export const setPasswordsRequest = z.lazy(() =>
   z.object({
     user: text,
@@ -75,6 +90,8 @@ export const listQuotasReply = z.object({ quotas: z.array(quotaSchema) });
 export type AuthenticateReply = z.output<typeof authenticateReply>;
 export type CreateTokenReply = z.output<typeof createTokenReply>;
 export type ListTokensReply = z.output<typeof listTokensReply>;
+export type CreateSigningKeyReply = z.output<typeof createSigningKeyReply>;
+export type ListSigningKeysReply = z.output<typeof listSigningKeysReply>;
 export type SetPasswordsRequest = z.output<typeof setPasswordsRequest>;
 export type ListUsersReply = z.output<typeof listUsersReply>;
 export type ListAclsReply = z.output<typeof listAclsReply>;
