@@ -36,12 +36,13 @@ export const cborCodec: RecordCodec = {
   streamType: "application/cbor-seq",
 
   encodeRecord(record: RecordInput, schedule?: Schedule): Uint8Array {
-    const { key, value, headers, timestamp, partition } = normalizeRecord(record);
+    const { key, value, headers, timestamp, partition, dedupId } = normalizeRecord(record);
     const fields: Record<string, unknown> = { value, headers };
     if (key !== null) fields["key"] = key;
     // cbor-x would encode a number this large as a float.
     if (timestamp !== undefined) fields["timestamp"] = BigInt(timestamp);
     if (partition !== undefined) fields["partition"] = partition;
+    if (dedupId !== undefined) fields["dedupId"] = dedupId;
     for (const [name, ms] of Object.entries(schedule ?? {})) fields[name] = BigInt(ms);
     // Copy the result, because cbor-x reuses its output buffer.
     return new Uint8Array(cbor.encode(fields));

@@ -261,7 +261,10 @@ export const LIMITS = {
 
   /** HTTP: records per produce request, advertised in GET /v1/limits. Log shippers send thousands of short records. */
   httpRecordsMax: 10_000,
-  /** HTTP: size of a JSON or CBOR body after content decoding. A raw body is limited only by its topic. */
+  /**
+   * HTTP: size of a JSON or CBOR body after content decoding. A raw body is limited only by its topic.
+   * A topic with a larger `max.message.bytes` raises the limit for produce requests.
+   */
   httpBodyBytesMax: 4 * MIB,
   /** HTTP: nesting depth of a JSON or CBOR body. Deeper bodies are rejected before decoding. */
   bodyDepthMax: 64,

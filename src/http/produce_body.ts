@@ -6,7 +6,14 @@ import { type DecodedRecord, isFieldError, recordFromCbor, recordFromJson } from
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { isNdjson } from "./media_types.ts";
-import { parseJson, readBody, readDocument, REPORTED_ERRORS_MAX, withoutByteOrderMark } from "./request_body.ts";
+import {
+  type BodyLimit,
+  parseJson,
+  readBody,
+  readDocument,
+  REPORTED_ERRORS_MAX,
+  withoutByteOrderMark,
+} from "./request_body.ts";
 import { produceEnvelopeSchema } from "./schemas.ts";
 
 const LINE_FEED = 0x0a;
@@ -27,16 +34,18 @@ interface ItemList {
 
 /**
  * If `areValues` is true, each item is a record's value. Otherwise it is a record as in `records/record_encoding.ts`.
+ * `limit` admits a larger JSON or CBOR body. Its objects are then charged, because only the default limit bounds them.
  */
 export async function readBodyRecords(
   app: HttpAppContext,
   exchange: Exchange,
   areValues: boolean,
+  limit?: BodyLimit,
 ): Promise<BodyRecords> {
   if (isNdjson(exchange.request.headers.get("content-type"))) {
     return parseNdjson(app, withoutByteOrderMark(await readBody(app, exchange)), areValues);
   }
-  const { format, value, bytes } = await readDocument(app, exchange, { isRecords: true });
+  const { format, value, bytes } = await readDocument(app, exchange, { isRecords: limit === undefined, limit });
   const list = areValues ? valueList(value) : recordList(value, bytes.length);
   if (format === "cbor") return bodyRecords(list, areValues, (item, pointer) => recordFromCbor(item, pointer, true));
   const place: ValueLocation = { records: list.place, value: areValues ? "record" : "member" };

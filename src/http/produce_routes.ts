@@ -33,8 +33,9 @@ export async function produceRecords(
   const topic = topicOf(path);
   const query = readProduceQuery(exchange.request.url);
   const expectedOffset = expectedOffsetOf(exchange, query.partition);
+  const limit = largeBodyLimit(app, exchange, topic);
   // The decoded body can be 50 times its encoded size, so do not keep a reference to it while waiting for the disk.
-  const { records, pointerTo } = await readBodyRecords(app, exchange, query.values === "true").then((list) => ({
+  const { records, pointerTo } = await readBodyRecords(app, exchange, query.values === "true", limit).then((list) => ({
     records: decodeRecords(app, list, query.partition),
     pointerTo: list.pointerTo,
   }));
@@ -188,6 +189,19 @@ function idempotencyKeyOf(exchange: Exchange): { readonly key: string; readonly 
     "invalid_parameter",
     `Invalid Idempotency-Key ${text}: expected one string, such as "5f0c-1" or "5f0c-1";retry`,
   );
+}
+
+/**
+ * Lets a body exceed `httpBodyBytesMax` if its topic accepts records of that size in base64. Returns undefined for the
+ * default limit. Ordinary requests do not look up the topic.
+ */
+function largeBodyLimit(app: HttpAppContext, exchange: Exchange, topic: string): BodyLimit | undefined {
+  const { httpBodyBytesMax } = app.limits;
+  if (Number(exchange.request.headers.get("content-length")) <= httpBodyBytesMax) return undefined;
+  const { bytesMax: recordBytesMax, name } = rawBodyLimit(app, topic);
+  const bytesMax = Math.ceil(recordBytesMax * 4 / 3);
+  const isRaised = recordBytesMax > LIMITS.batchBytesDefaultMax && bytesMax > httpBodyBytesMax;
+  return isRaised ? { bytesMax, name: `${name}, in base64` } : undefined;
 }
 
 /** Limits a raw body to the topic's `max.message.bytes`. The broker does the exact check, including batch overhead. */

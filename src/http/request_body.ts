@@ -66,12 +66,12 @@ export async function readBody(
 export async function readDocument(
   reader: BodyReader,
   exchange: Exchange,
-  options: { readonly isOptional?: boolean; readonly isRecords?: boolean } = {},
+  options: { readonly isOptional?: boolean; readonly isRecords?: boolean; readonly limit?: BodyLimit | undefined } = {},
 ): Promise<{ readonly format: DocumentFormat; readonly value: unknown; readonly bytes: Uint8Array }> {
   const contentType = exchange.request.headers.get("content-type");
   const format = bodyFormat(contentType);
   if (format === null && options.isOptional !== true) throw unknownType(contentType);
-  const body = await readBody(reader, exchange);
+  const body = await readBody(reader, exchange, options.limit);
   // Check the length instead of the content type, because many clients send a content type with an empty body.
   if (options.isOptional === true && body.length === 0) return { format: "json", value: {}, bytes: body };
   if (format === null) throw unknownType(contentType);

@@ -27,16 +27,17 @@ const texts = async (topic: string): Promise<string[]> =>
 
 test("webhook worker stores an event once with its signature, and schedule worker processes it once", async () => {
   const [webhook, schedule] = [await worker("webhook"), await worker("schedule")];
-  const deliver = (id: string, body: string): Promise<Response> =>
+  const deliver = (id: string, body: string, signature = "v1,abc"): Promise<Response> =>
     webhook.fetch(
       at("/", {
         method: "POST",
         body,
-        headers: { "content-type": "text/plain", "webhook-id": id, "webhook-signature": "v1,abc", cookie: "x" },
+        headers: { "content-type": "text/plain", "webhook-id": id, "webhook-signature": signature, cookie: "x" },
       }),
     );
   assert.deepEqual(await (await deliver("evt_1", "paid")).json(), { partition: 0, offset: 0 });
-  assert.deepEqual(await (await deliver("evt_1", "paid")).json(), { partition: 0, offset: 0 });
+  const retry = await deliver("evt_1", "paid", "v1,signed-again");
+  assert.deepEqual(await retry.json(), { partition: 0, offset: 0, duplicate: true });
   assert.equal((await deliver("evt_2", "sent")).status, 202);
   assert.equal((await webhook.fetch(at("/"))).status, 405);
   const [event] = await collect(log.consume("events"), 1);

@@ -69,8 +69,9 @@ interface ProduceResponse {
 
 function outcomesOf(response: unknown, count: number): AppendOutcome[] {
   const { offsets, results } = (response ?? {}) as ProduceResponse;
-  const outcomes = offsets?.map(([partition, offset]) => ({ partition, offset })) ??
-    results?.map((result) => "problem" in result ? errorOfProblem(result.problem) : result);
+  // Only `results` reports duplicates and failures.
+  const outcomes = results?.map((result) => "problem" in result ? errorOfProblem(result.problem) : result) ??
+    offsets?.map(([partition, offset]) => ({ partition, offset }));
   if (outcomes?.length === count) return outcomes;
   throw new ClientError(
     "unexpected_response",

@@ -217,6 +217,12 @@ export interface RecordInput<Value = unknown> {
   readonly timestamp?: number | undefined;
   /** The target partition. By default the broker chooses one, based on the key if there is one. */
   readonly partition?: number | undefined;
+  /**
+   * Stores the record only if you have not used this id within the topic's `dedup.window.ms` (24 hours), whatever the
+   * earlier record's value. Use a stable id of up to 1 KiB, such as a webhook's delivery id. Ids are per partition, so
+   * a repeat must have the same `key` and `partition`.
+   */
+  readonly dedupId?: string | undefined;
 }
 
 /** Binary input. A typed array or `DataView` is stored as the bytes that it covers. */
@@ -234,6 +240,8 @@ export interface RecordHeaders extends ReadonlyArray<readonly [name: string, val
 export interface RecordMetadata {
   readonly partition: number;
   readonly offset: number;
+  /** True if nothing was stored, because an earlier record has the same `dedupId`. The position is that record's. */
+  readonly duplicate?: boolean;
 }
 
 /**
@@ -245,7 +253,7 @@ export interface RecordMetadata {
  * for (const record of records) console.log(record.key, record.json<{ total: number }>().total);
  * ```
  */
-export interface StoredRecord<Value = unknown> extends RecordMetadata {
+export interface StoredRecord<Value = unknown> extends Omit<RecordMetadata, "duplicate"> {
   /** Unix time in milliseconds. */
   readonly timestamp: number;
   /** A string if the key is valid UTF-8, and otherwise bytes. Null if the record has no key. */
@@ -270,9 +278,9 @@ export interface StoredRecord<Value = unknown> extends RecordMetadata {
 /** Options for {@link Client.produce}. */
 export interface ProduceOptions extends CallOptions {
   /**
-   * Deduplicates the request for 24 hours: calls with the same key store their records only once. Use a stable id such
-   * as a webhook's delivery id, of 1 to 255 visible ASCII characters. Defaults to a random key, which deduplicates only
-   * the retries of this call.
+   * Deduplicates the request for 24 hours: calls with the same key and the same records store them only once. Has 1 to
+   * 255 visible ASCII characters. Defaults to a random key, which deduplicates only the retries of this call. If a
+   * repeat may differ from the original, as a webhook's does, use {@link RecordInput.dedupId} instead.
    */
   readonly idempotencyKey?: string | undefined;
   /** The partition for records that do not specify one. */
@@ -284,8 +292,7 @@ export interface ProducerOptions extends CallOptions {
   /** The partition for records that do not specify one. */
   readonly partition?: number | undefined;
   /**
-   * Whether to deduplicate retries. Defaults to true. If false, each request costs the broker one fsync instead of
-   * three, but a lost response can cause duplicates.
+   * Whether to deduplicate retries. Defaults to true. If false, a lost response can cause duplicates.
    */
   readonly idempotent?: boolean | undefined;
   /**

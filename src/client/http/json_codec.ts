@@ -30,13 +30,14 @@ export const jsonCodec: RecordCodec = {
   streamType: "application/x-ndjson",
 
   encodeRecord(record: RecordInput, schedule?: Schedule): Uint8Array {
-    const { key, value, headers, timestamp, partition } = normalizeRecord(record);
+    const { key, value, headers, timestamp, partition, dedupId } = normalizeRecord(record);
     const fields = {
       ...(isBytes(key) ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
       ...(isBytes(value) ? { valueB64: encodeBase64(value) } : { value }),
       headers: headers.map(([name, content]) => [name, headerToJson(content)]),
       timestamp,
       partition,
+      dedupId,
       ...schedule,
     };
     return new TextEncoder().encode(JSON.stringify(fields));

@@ -13,6 +13,7 @@ export interface NormalizedRecord {
   readonly headers: HeaderPairs;
   readonly timestamp: number | undefined;
   readonly partition: number | undefined;
+  readonly dedupId: string | undefined;
 }
 
 /** `offset` is allowed and ignored, so that a record that was read can be produced again. */
@@ -27,13 +28,17 @@ export function normalizeRecord(record: RecordInput): NormalizedRecord {
     const remedy = /^(?:delayMs|deliverAt)$/.test(unknown) ? "Pass it to queue(topic).enqueue" : "Put data in `value`";
     throw invalid(`field "${unknown}"`, `records have no such field. ${remedy}`);
   }
-  const { key, value, headers, timestamp, partition } = record;
+  const { key, value, headers, timestamp, partition, dedupId } = record;
+  if (dedupId !== undefined && typeof dedupId !== "string") {
+    throw invalid("dedupId", `expected a string, got ${typeTag(dedupId)}`);
+  }
   return {
     key: key === undefined || key === null ? null : normalizeKey(key),
     value: normalizeValue(value),
     headers: normalizeHeaders(headers ?? []),
     timestamp: optionalInteger(timestamp, "timestamp"),
     partition: optionalInteger(partition, "partition"),
+    dedupId: dedupId && wellFormed(dedupId, "dedupId"),
   };
 }
 

@@ -102,6 +102,23 @@ for (const [name, codec] of Object.entries(CODECS)) {
     await assert.rejects(topic.produce({ key: "k", value: new Uint8Array(1) }), { code: "invalid_record" });
   });
 
+  test(`${name}: produce stores the first record with a dedupId, and reports the others`, async () => {
+    await using broker = await startBroker();
+    const { log } = testClient(broker.http, {}, codec);
+    assert.deepEqual(await log.produce("events", { value: 1, dedupId: "注文 1" }), { partition: 0, offset: 0 });
+    const repeat = await log.produce("events", { value: 2, dedupId: "注文 1" });
+    assert.deepEqual(repeat, { partition: 0, offset: 0, duplicate: true });
+    await assert.rejects(log.produce("events", { value: 3, dedupId: "" }), { code: "invalid_record" });
+  });
+
+  test(`${name}: produce sends a value above the body limit if its topic allows it`, async () => {
+    await using broker = await startBroker();
+    const { log } = testClient(broker.http, {}, codec);
+    await log.topics.create("photos", { config: { "max.message.bytes": "4300000" } });
+    const value = new Uint8Array(4_250_000).fill(200);
+    assert.deepEqual(await log.produce("photos", { key: "p1", value }), { partition: 0, offset: 0 });
+  });
+
   test(`${name}: a record has headers.get, can be a response body, and can be produced again`, async () => {
     await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
