@@ -24,7 +24,6 @@ x-node: &node
 x-environment: &environment
   SENTINEL_CLUSTER: node1:9092,node2:9192,node3:9292
   SENTINEL_SECRET_FILE: /run/secrets/secret
-  SENTINEL_INSECURE: "false"
 
 services:
   node1:

@@ -3,6 +3,7 @@
  * operation on a resource. An *ACL* binds a rule to a user. Tokens carry their own rules.
  */
 import { z } from "zod";
+import { SentinelError } from "./errors.ts";
 import { ipAddress } from "./ip_address.ts";
 import { LIMITS } from "./limits.ts";
 
@@ -96,3 +97,32 @@ export const aclFilterSchema = z.lazy(() =>
 );
 
 export type AclFilter = Readonly<z.output<typeof aclFilterSchema>>;
+
+/** Formats a rule in the syntax that `--rule` accepts. */
+export function ruleText({ permission, operation, resource, pattern, name }: AclRule | Acl): string {
+  const which = resource === "cluster" ? "" : ` ${name}${pattern === "prefixed" ? "*" : ""}`;
+  return `${permission === "deny" ? "deny " : ""}${operation} ${resource}${which}`;
+}
+
+/**
+ * Throws `invalid_parameter` for a new rule that would not match what it appears to, such as a deny on `*-prod`. Stored
+ * rules are not checked, because they must remain loadable.
+ */
+export function validateRules(rules: readonly (AclRule | Acl)[]): void {
+  for (const rule of rules) {
+    const problem = nameProblem(rule);
+    if (problem === null) continue;
+    throw new SentinelError("invalid_parameter", `The rule ${JSON.stringify(ruleText(rule))} is invalid: ${problem}`);
+  }
+}
+
+/** Returns why the rule's name is misleading, or null. */
+export function nameProblem({ resource, pattern, name }: AclRule | Acl): string | null {
+  if (pattern === "literal" && name === ANY_NAME) return null;
+  if (resource === "cluster") {
+    return name === CLUSTER ? null : `the cluster cannot be named ${name}. Its name is ${CLUSTER}`;
+  }
+  if (name.includes("*")) return "* is a wildcard only as a whole literal name. Only prefixes can be matched";
+  if (resource === "topic" && /[^\w.-]/.test(name)) return "topic names contain only letters, digits, '.', '_' and '-'";
+  return null;
+}

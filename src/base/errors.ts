@@ -117,7 +117,7 @@ export interface ErrorExtras {
 
 /**
  * A client error or a failure of the environment, as opposed to a bug. `detail` should give the offending value and the
- * limit. It is sent to the client, so it must not contain a stack trace or a path outside the data directory.
+ * limit. It is sent to the client through `clientMessage`, so it must not contain a stack trace or a secret.
  */
 export class SentinelError extends Error {
   override readonly name = "SentinelError";
@@ -145,6 +145,32 @@ export function asSentinelError(thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
   if (thrown instanceof PlatformError) return new SentinelError("storage_error", thrown.message, { cause: thrown });
   return new SentinelError("internal", "Internal error while processing the request", { cause: thrown });
+}
+
+/** The folders inside the data directory: a partition's, or that of the LSM store. */
+const STORAGE_FOLDER = /^(?:.+-\d+|tree)$/;
+
+/** Shortens each path in the description of a storage failure, so that clients do not learn where data is stored. */
+export function withoutDirectories(text: string): string {
+  return text.split(" ").map((word) => {
+    if (!word.includes("/") || word === "I/O") return word;
+    const [folder = "", name = ""] = word.split("/").slice(-2);
+    return STORAGE_FOLDER.test(folder) && !STORAGE_FOLDER.test(name.replace(/[:,.;]$/, ""))
+      ? `${folder}/${name}`
+      : name;
+  }).join(" ");
+}
+
+/** Returns the message to send to a client. The broker's log has the complete one. */
+export function clientMessage({ code, definition, message }: SentinelError): string {
+  // Readiness details are shown only to clients that may describe the cluster.
+  return definition.httpStatus >= 500 && code !== "not_ready" ? withoutDirectories(message) : message;
+}
+
+/** Like `clientMessage`, for the details. */
+export function clientDetails({ details }: SentinelError): SentinelError["details"] {
+  const { file } = details;
+  return typeof file === "string" ? { ...details, file: withoutDirectories(file) } : details;
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Parses and formats the ACL rules that the `tokens` and `acls` commands accept. */
 import {
-  type Acl,
   type AclRule,
   aclRuleSchema,
   ANY_NAME,
@@ -59,31 +58,8 @@ export function rulesOf({ read, write, group, metrics, rule }: RuleFlags): AclRu
   ];
 }
 
-/** Throws `invalid_parameter` for a rule that would not match what it appears to, such as a deny on `*-prod`. */
-export function validateRules(rules: readonly AclRule[]): void {
-  for (const rule of rules) {
-    const problem = nameProblem(rule);
-    if (problem === null) continue;
-    throw new SentinelError("invalid_parameter", `The rule ${JSON.stringify(ruleText(rule))} is invalid: ${problem}`);
-  }
-}
-
-function nameProblem({ resource, pattern, name }: AclRule): string | null {
-  if (resource === "cluster") return name === CLUSTER ? null : `the cluster cannot be named ${name}. Omit the name`;
-  if (pattern === "literal" && name === ANY_NAME) return null;
-  if (name.includes("*")) return "* is a wildcard only at the end of a name";
-  if (resource === "topic" && /[^\w.-]/.test(name)) return "topic names contain only letters, digits, '.', '_' and '-'";
-  return null;
-}
-
 export function onEverything(operation: Operation | "all"): AclRule[] {
   return RESOURCES.map((resource) => allow(operation, resource, resource === "cluster" ? CLUSTER : ANY_NAME));
-}
-
-/** Formats a rule in the syntax that `--rule` accepts. */
-export function ruleText({ permission, operation, resource, pattern, name }: AclRule | Acl): string {
-  const which = resource === "cluster" ? "" : ` ${name}${pattern === "prefixed" ? "*" : ""}`;
-  return `${permission === "deny" ? "deny " : ""}${operation} ${resource}${which}`;
 }
 
 function allow(operation: Operation | "all", resource: Resource, written: string): AclRule {

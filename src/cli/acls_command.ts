@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type Acl, type AclRule, ANY_NAME, principalOf } from "../base/acl_rule.ts";
+import { type Acl, type AclRule, ANY_NAME, principalOf, ruleText, validateRules } from "../base/acl_rule.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags, CONNECTION } from "./client_flags.ts";
 import {
@@ -14,7 +14,7 @@ import {
   usageError,
 } from "./command.ts";
 import { flag, text } from "./flags.ts";
-import { RULE_FLAGS, ruleFlags, rulesOf, ruleText, validateRules } from "./acl_flags.ts";
+import { RULE_FLAGS, ruleFlags, rulesOf } from "./acl_flags.ts";
 
 const aclsFlags = () =>
   z.object({

@@ -1,8 +1,9 @@
 import { z } from "zod";
 import type { AclRule } from "../base/acl_rule.ts";
+import { ruleText, validateRules } from "../base/acl_rule.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { ruleFlags, rulesOf, ruleText, validateRules } from "./acl_flags.ts";
+import { ruleFlags, rulesOf } from "./acl_flags.ts";
 import { clientFlags, CONNECTION } from "./client_flags.ts";
 import {
   type Command,

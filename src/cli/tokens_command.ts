@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { AclRule } from "../base/acl_rule.ts";
+import { type AclRule, ruleText, validateRules } from "../base/acl_rule.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags, CONNECTION } from "./client_flags.ts";
 import {
@@ -14,7 +14,7 @@ import {
   usageError,
 } from "./command.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
-import { onEverything, RULE_FLAGS, ruleFlags, rulesOf, ruleText, validateRules } from "./acl_flags.ts";
+import { onEverything, RULE_FLAGS, ruleFlags, rulesOf } from "./acl_flags.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_MAX = 36_500;

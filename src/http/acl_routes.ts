@@ -1,6 +1,6 @@
 /** Routes that create, list and delete ACLs. */
 import { z } from "zod";
-import { type Acl, aclFilterSchema, aclSchema, aclsSchema } from "../base/acl_rule.ts";
+import { type Acl, aclFilterSchema, aclSchema, aclsSchema, validateRules } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
@@ -33,6 +33,7 @@ const readFilter = queryReader(aclQuerySchema);
 export async function createAcls(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   readNoQuery(exchange.request.url);
   const { acls } = await readValidated(app, exchange, createAclsBodySchema);
+  validateRules(acls);
   await app.broker.security.createAcls(acls);
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }

@@ -5,6 +5,9 @@
  * requests from a foreign `Origin`. A loopback listener also rejects a `Host` that is not one of its own names, because
  * an attacker can point their own domain at 127.0.0.1.
  *
+ * So does every listener that requires no credentials, except that it also accepts IP addresses. A container listens on
+ * all addresses even if its port is published only on loopback.
+ *
  * Other listeners accept any `Host`, because the broker cannot know all of its names on a network. There, an `Origin`
  * that equals `Host` proves nothing: the attacker's domain may resolve to the broker (DNS rebinding). Such a request
  * counts as same-origin only if the host is an IP address, a loopback name or a configured name.
@@ -25,6 +28,7 @@ export class CorsPolicy {
   readonly #origins: ReadonlySet<string>;
   readonly #allowsAny: boolean;
   readonly #isLoopback: boolean;
+  readonly #checksHost: boolean;
   /** Host names of this broker, without ports. */
   readonly #names: ReadonlySet<string>;
   /** The value of `--http-name`, including its port if it has one. */
@@ -40,6 +44,7 @@ export class CorsPolicy {
     this.#origins = new Set(origins.map((origin) => origin.toLowerCase()));
     this.#allowsAny = origins.includes("*");
     this.#isLoopback = options.isLoopback === true;
+    this.#checksHost = this.#isLoopback || options.isInsecure === true;
     this.#publicHost = options.httpName?.toLowerCase() ?? null;
     const publicName = this.#publicHost === null ? null : hostName(this.#publicHost);
     const names = (options.advertisedHosts ?? []).map((host) => host.toLowerCase());
@@ -53,14 +58,16 @@ export class CorsPolicy {
 
   /** Checks `Host` and `Origin`. Returns the error to reject the request with, or null if it is allowed. */
   validate(request: Request): SentinelError | null {
-    if (this.#isLoopback) {
+    if (this.#checksHost) {
       const host = hostOf(request);
       if (host !== this.#lastHost) {
         const name = hostName(host);
-        if (name === null || !this.#isOwnName(name)) {
+        if (name === null || !(this.#isOwnName(name) || (!this.#isLoopback && isAddress(name)))) {
           return new SentinelError(
             "misdirected",
-            `Host ${JSON.stringify(host)} is not a name of this broker. If a proxy forwards it, set --http-name`,
+            `Host ${
+              JSON.stringify(host)
+            } is not a name of this broker. If clients use it, for example through a proxy, set --http-name`,
           );
         }
         this.#lastHost = host;

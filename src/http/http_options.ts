@@ -81,6 +81,8 @@ export interface HttpAppOptions extends RequestAuthenticator {
   readonly advertisedHosts?: readonly string[];
   /** Whether the listener is bound to loopback. If so, it rejects a foreign `Host` to prevent DNS rebinding. */
   readonly isLoopback?: boolean;
+  /** Whether clients need no credentials. If so, the listener rejects a foreign `Host` that is not an IP address. */
+  readonly isInsecure?: boolean;
   /** The default durability of topics. Below `fsync`, responses are never marked immutable. */
   readonly durability?: AckDurability;
   /** Returns the number of open connections on all listeners, for `/metrics`. */

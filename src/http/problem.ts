@@ -1,5 +1,5 @@
 /** Encodes errors as RFC 9457 problem documents, in JSON or CBOR. Every response with status 400 or above is one. */
-import { ERRORS, type SentinelError } from "../base/errors.ts";
+import { clientDetails, clientMessage, ERRORS, type SentinelError } from "../base/errors.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import { asBody, commonHeaders } from "./exchange.ts";
 import type { DocumentFormat } from "./media_types.ts";
@@ -13,11 +13,11 @@ const RETRY_AFTER_MS = 1_000;
 export function problemOf(error: SentinelError, requestId: string): Record<string, CborInput> {
   const row = ERRORS[error.code];
   const problem: Record<string, CborInput> = {
-    ...error.details,
+    ...clientDetails(error),
     type: `urn:sentinel:problem:${error.code}`,
     title: row.title,
     status: row.httpStatus,
-    detail: error.message.toWellFormed(),
+    detail: clientMessage(error).toWellFormed(),
     instance: requestId,
     code: error.code,
     retryable: row.retryable,

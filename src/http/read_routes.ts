@@ -191,6 +191,8 @@ function partitionOf(path: PathParameters): PartitionId {
 
 /** Describes the topic. Throws if it does not exist, or if `topicId` is given and refers to another incarnation. */
 function describe(app: HttpAppContext, topic: string, topicId: string | undefined): TopicDescription {
+  // Check Read first, so that a denial names the permission that the client needs.
+  app.broker.security.authorize("read", "topic", topic);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
   assertTopicId(topic, description.topicId, topicId);

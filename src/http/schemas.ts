@@ -247,7 +247,7 @@ export const topicSchema = z.lazy(() =>
   z.object({
     name: z.string(),
     topicId: z.string(),
-    config: z.record(z.string(), z.string()),
+    config: z.record(z.string(), z.string()).describe("Empty unless the caller has DescribeConfigs on the topic"),
     partitions: z.array(z.object({
       partition,
       leader: z.number().int(),

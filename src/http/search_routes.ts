@@ -61,6 +61,7 @@ const WINDOW_BYTES = 512 * 1024;
 export async function searchTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const topic = topicOf(path);
   const query = readQuery(exchange.request.url);
+  app.broker.security.authorize("read", "topic", topic);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
   app.admission.beginSearch(exchange.reservation);

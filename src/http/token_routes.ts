@@ -1,6 +1,6 @@
 /** Routes that create, list and revoke bearer tokens. */
 import { z } from "zod";
-import { aclRuleSchema, aclRulesSchema } from "../base/acl_rule.ts";
+import { aclRuleSchema, aclRulesSchema, validateRules } from "../base/acl_rule.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { TokenDescription } from "../security/types.ts";
@@ -44,6 +44,7 @@ const readNoQuery = queryReader(noQuerySchema);
 export async function createToken(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   readNoQuery(exchange.request.url);
   const { name, rules, expiresAt } = await readValidated(app, exchange, createTokenBodySchema);
+  validateRules(rules);
   const { token, description } = await app.broker.security.createToken({ name, rules, expiresMs: expiresAt });
   return respond(exchange, 201, { ...encodeToken(description), token });
 }

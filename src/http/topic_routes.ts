@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { validateDocument } from "../base/validate.ts";
+import { mayDescribeConfig, withVisibleConfig } from "../broker/visible_config.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
@@ -50,7 +51,11 @@ export async function getTopic(app: HttpAppContext, exchange: Exchange, path: Pa
   readNoQuery(exchange.request.url);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
-  return respond(exchange, 200, encodeTopic(await withPartitionStates(app.broker, description)));
+  return respond(
+    exchange,
+    200,
+    encodeTopic(withVisibleConfig(app.broker, await withPartitionStates(app.broker, description))),
+  );
 }
 
 /** Returns every config of the topic, including those that have their default value. */
@@ -83,7 +88,11 @@ export async function putTopic(app: HttpAppContext, exchange: Exchange, path: Pa
     }
     const difference = differenceBetween(app, existing, options);
     if (difference === null) {
-      return respond(exchange, 200, encodeTopic(await withPartitionStates(app.broker, existing)));
+      return respond(
+        exchange,
+        200,
+        encodeTopic(withVisibleConfig(app.broker, await withPartitionStates(app.broker, existing))),
+      );
     }
     throw new SentinelError("topic_exists", `Topic ${topic} already exists with different settings: ${difference}`);
   }
@@ -93,7 +102,8 @@ export async function patchTopic(app: HttpAppContext, exchange: Exchange, path: 
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   const change = await readTopicBody(app, exchange, alterTopicBodySchema);
-  return respond(exchange, 200, encodeTopic(await app.broker.alterTopic(topic, withoutUndefined(change))));
+  const altered = await app.broker.alterTopic(topic, withoutUndefined(change));
+  return respond(exchange, 200, encodeTopic(withVisibleConfig(app.broker, altered)));
 }
 
 export async function deleteTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -160,6 +170,7 @@ function differenceBetween(
     if (name === REMOTE_STORAGE && (expected === undefined || expected === String(isTiered(existing)))) continue;
     const fallback = defaults.find((entry) => entry.name === name)?.value;
     if ((actual ?? fallback) !== (expected ?? fallback)) {
+      if (!mayDescribeConfig(app.broker, existing.name)) return "its config differs";
       return `its ${name} is ${actual ?? "the default"}, not ${expected ?? "the default"}`;
     }
   }

@@ -29,6 +29,8 @@ export interface BrokerConfigDefinition {
   readonly documentation: string;
 }
 
+/** Administration tools offer ACL management only if the broker reports an authorizer. */
+const STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const INT32_MAX = "2147483647";
 const INT64_MAX = "9223372036854775807";
 
@@ -90,6 +92,10 @@ function throttleConfigs(): ConfigTuple[] {
 
 function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: typeof LIMITS): ConfigTuple[] {
   const named = [...settings.listeners ?? []].map(([name, address]) => ({ name, ...address }));
+  const isAuthRequired = settings.secretFile !== undefined;
+  // A client certificate authenticates the connection, which Kafka calls SSL.
+  const usesSasl = isAuthRequired && settings.tlsClientCa === undefined;
+  const protocol = `${usesSasl ? "SASL_" : ""}${settings.tlsCert === undefined ? "PLAINTEXT" : "SSL"}`;
   return [
     ["broker.id", "int", String(settings.nodeId), "-1", "Alias of node.id"],
     ["broker.rack", "string", settings.rack ?? null, null, "Rack or availability zone of this node (--rack)"],
@@ -103,18 +109,24 @@ function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: 
     [
       "listeners",
       "list",
-      listenersOf(addresses.listens, named),
+      listenersOf(protocol, addresses.listens, named),
       "PLAINTEXT://:9092",
       "Addresses on which the broker accepts binary connections (--host, --port)",
     ],
     [
       "advertised.listeners",
       "list",
-      listenersOf(addresses.advertised, addresses.advertised?.listeners ?? []),
+      listenersOf(protocol, addresses.advertised, addresses.advertised?.listeners ?? []),
       null,
       "Addresses advertised to clients (--advertise)",
     ],
-    ["authorizer.class.name", "string", "", "", "Authorizer plugin class. Always empty: ACLs are built in"],
+    [
+      "authorizer.class.name",
+      "string",
+      isAuthRequired ? STANDARD_AUTHORIZER : "",
+      "",
+      "The Kafka authorizer that the built-in ACLs correspond to. Empty without --secret-file",
+    ],
     [
       "connections.max.idle.ms",
       "long",
@@ -148,9 +160,9 @@ function processConfigs(settings: Settings, addresses: BrokerAddresses, limits: 
   ];
 }
 
-function listenersOf(first: Address | null, named: readonly NamedAddress[]): string | null {
+function listenersOf(protocol: string, first: Address | null, named: readonly NamedAddress[]): string | null {
   if (first === null) return null;
-  return [{ ...first, name: "PLAINTEXT" }, ...named].map((each) => `${each.name}://${formatAddress(each)}`).join(",");
+  return [{ ...first, name: protocol }, ...named].map((each) => `${each.name}://${formatAddress(each)}`).join(",");
 }
 
 function topicConfigs(limits: typeof LIMITS, replicas: string): ConfigTuple[] {

@@ -1,3 +1,4 @@
+import { withoutDirectories } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { Replica } from "../cluster/replica.ts";
@@ -50,7 +51,7 @@ export function describeReplicas(topic: Topic): PartitionState[] {
     highWatermark: replica.visibleHighWatermark,
     bytes: replica.sizeBytes,
     ...offlineOf(replica),
-    ...corruptionOf(replica),
+    ...corruptionOf(replica, withoutDirectories),
     ...followersOf(replica),
   }));
 }
@@ -88,18 +89,18 @@ function quorumProblemOf({ quorumProblem, isSuspect, sizeBytes }: Replica): stri
 }
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {
-  return failure === null ? {} : { offline: failure.message };
+  return failure === null ? {} : { offline: withoutDirectories(failure.message) };
 }
 
 function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followers"> {
   return followers.length === 0 ? {} : { followers };
 }
 
-function corruptionOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
+function corruptionOf({ scrubbing }: Replica, formatPath = (path: string) => path): Pick<PartitionState, "damaged"> {
   const [first, ...others] = scrubbing?.corruption ?? [];
   if (first === undefined) return {};
   const more = others.length === 0 ? "" : `, and ${others.length} more corrupt range(s)`;
-  return { damaged: `${first.path} at position ${first.position}: ${first.detail}${more}` };
+  return { damaged: `${formatPath(first.path)} at position ${first.position}: ${first.detail}${more}` };
 }
 
 /** Adds partition states to the topics by querying the partition leaders. */

@@ -35,6 +35,7 @@ import type {
 } from "./types.ts";
 import {
   aclRecord,
+  ACLS_ENFORCED_MARKER,
   SecurityTable,
   type SigningKeyEntry,
   signingKeyRecord,
@@ -358,6 +359,13 @@ export class SecurityStore implements Omit<SecurityApi, "authorize" | "revokeSig
       const isFirst = !this.#table.aclsEnforced;
       await this.#append(...added.map(aclRecord));
       if (isFirst) this.#options.onFirstAcl?.();
+    });
+  }
+
+  /** Ends the default permissions of users, as creating the first ACL does. Runs only on the controller. */
+  enforceAcls(): Promise<void> {
+    return this.#serialized(async () => {
+      if (!this.#table.aclsEnforced) await this.#append(ACLS_ENFORCED_MARKER);
     });
   }
 

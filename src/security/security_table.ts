@@ -88,8 +88,8 @@ export function userRecord({ name, credentials }: UserEntry): MetadataRecord {
   };
 }
 
-/** Written to a snapshot that has no ACLs, to record that ACLs are still enforced. */
-const ACLS_ENFORCED_MARKER: MetadataRecord = { type: "acl", removed: true };
+/** Records that ACLs are enforced even if none exist. Written by a restore, and to a snapshot that has no ACLs. */
+export const ACLS_ENFORCED_MARKER: MetadataRecord = { type: "acl", removed: true };
 
 /** An ACL has no id. It is identified by its fields, so there are no duplicates. */
 export function aclRecord(acl: Acl): MetadataRecord {

@@ -477,6 +477,7 @@ class ServerParts implements Server {
       sharedMemory: this.#budget.responses,
       requestMemory: this.#requestMemory,
       isLoopback: isLoopbackHost(host),
+      isInsecure: !this.#authenticator.requiresCredentials,
       advertisedHosts: advertise === undefined ? [] : [advertise.host],
       durability: memory ? "memory" : durability,
       activeConnections: () =>

@@ -178,6 +178,11 @@ const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
 
 /** Runs only on the controller. */
 async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog): Promise<void> {
+  // The bucket has no ACLs, and a client certificate needs no user. Deny access before any record becomes readable.
+  await tier.broker.securityStore.enforceAcls();
+  if (tier.settings.secretFile !== undefined) {
+    tier.log("warn", "ACLs are not restored: users have no permissions until you create ACLs with sentinel acls add");
+  }
   for (const [at, topic] of topics.entries()) {
     if (tier.topics.nameOf(topic.topicId) !== null) continue;
     await restoreTopic(tier, topic);

@@ -44,6 +44,16 @@ function createRoot(cache) {
   return root;
 }
 
+/** Writes the files of the Secret `sentinel-tls` to `mount`, as the comment in the Kubernetes manifest describes. */
+function issueCertificate(folder, mount) {
+  const names = ["sentinel", "sentinel-http", "localhost", "*.sentinel.default.svc"];
+  execFileSync(join(ROOT, "deploy/tls/certificate.sh"), [folder, "server", ...names]);
+  mkdirSync(mount, { recursive: true });
+  for (const [name, source] of [["tls.crt", "server.pem"], ["tls.key", "server.key"], ["ca.crt", "ca.pem"]]) {
+    writeFileSync(join(mount, name), readFileSync(join(folder, source)));
+  }
+}
+
 /** Starts a process that holds new network and mount namespaces, set up by `commands`. */
 async function openNamespaces(commands, cwd, children) {
   const script = [...commands, "echo", "exec cat"].join(" && ");
@@ -99,7 +109,7 @@ function serve(holder, root, environment, children) {
 }
 
 /**
- * Calls `work` with a function that starts a container from `{ name, environment, secretPath? }`. A container that
+ * Calls `work` with a function that starts a container from `{ name, environment, secretPath?, tlsPath? }`. A container that
  * reuses a name gets the same volume and a new address. Throws `CannotRun` if the host does not allow network
  * namespaces.
  */
@@ -112,7 +122,7 @@ export async function withContainers(cache, work) {
   const children = [];
   try {
     const hub = await openNamespaces(["ip link add hub up type bridge"], root, children);
-    await work(async ({ name, environment, secretPath }) => {
+    await work(async ({ name, environment, secretPath, tlsPath }) => {
       const number = children.length;
       const volume = join(volumes, name);
       mkdirSync(volume, { recursive: true });
@@ -122,6 +132,7 @@ export async function withContainers(cache, work) {
         // Write the secret only once, because other containers may be reading it.
         if (number === 1) writeFileSync(join(root, secretPath), secret);
       }
+      if (tlsPath !== undefined && number === 1) issueCertificate(join(volumes, "tls"), join(root, tlsPath));
       addresses.set(name, `10.0.0.${number}`);
       writeFileSync(join(root, "etc/hosts"), [...addresses].map(([host, address]) => `${address} ${host}\n`).join(""));
       const commands = [

@@ -1,5 +1,7 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
+import type { Broker } from "../../src/broker/broker.ts";
+import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import { aclAuthorizer, type Authorizer } from "../../src/security/authorizer.ts";
 import { CLIENT_OPERATIONS } from "../../src/broker/broker_api.ts";
 import { listOperations } from "../../src/broker/dispatcher.ts";
@@ -51,6 +53,14 @@ const PUBLIC_OPERATIONS = new Set([
   "refreshIfUnknown",
 ]);
 
+/** Asking what the caller may see, in order to shape a response, does not count as an ACL that the request requires. */
+function viewOf(broker: Broker, authorizer: Authorizer): BrokerApi {
+  const view = broker.forCaller(authorizer);
+  view.security.allowed = (operations) => operations;
+  view.withClientId = () => view;
+  return view;
+}
+
 function assertOnlyPublic(calls: ReadonlySet<string>, label: string): void {
   deepEqual(
     [...calls].filter((name) => !PUBLIC_OPERATIONS.has(name)),
@@ -75,11 +85,7 @@ test("each Kafka API checks the ACLs in required_acls.ts and runs no protected o
       const { topicId } = broker.describeTopic("orders")!;
       for (let version = versions.min; version <= versions.max; version += 1) {
         await recordCalls(calls, () => sendKafka(broker.forCaller(noPermissions()), api, version, random, topicId));
-        const view = broker.forCaller(authorizer);
-        // Computing the authorized operations for a response does not count as an ACL that the request requires.
-        view.security.allowed = (operations) => operations;
-        view.withClientId = () => view;
-        await sendKafka(view, api, version, random, topicId);
+        await sendKafka(viewOf(broker, authorizer), api, version, random, topicId);
       }
     }
     deepEqual([...authorizer.checked].sort(), required, api.name);
@@ -97,7 +103,7 @@ test("each native message checks the ACLs in required_acls.ts and runs no protec
     await recordCalls(calls, () => sendNative(broker.forCaller(noPermissions()), name));
     assertOnlyPublic(calls, name);
     const authorizer = recordingAuthorizer();
-    await sendNative(broker.forCaller(authorizer), name);
+    await sendNative(viewOf(broker, authorizer), name);
     deepEqual([...authorizer.checked].sort(), NATIVE_ACLS[name], name);
   }
 });
@@ -131,7 +137,7 @@ test("each HTTP route checks the ACLs in required_acls.ts and runs no protected 
     const deniedStatus = await recordCalls(calls, () => sendHttp(broker.forCaller(noPermissions()), route));
     assertOnlyPublic(calls, route);
     const authorizer = recordingAuthorizer();
-    const status = await sendHttp(broker.forCaller(authorizer), route);
+    const status = await sendHttp(viewOf(broker, authorizer), route);
     deepEqual([...authorizer.checked].sort(), required, route);
     // These routes fail for other reasons: the key does not exist, and tokens and ACLs require authentication to be
     // enabled.

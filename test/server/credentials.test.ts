@@ -35,7 +35,7 @@ test("server allows only health checks without credentials, and accepts tokens u
   equal(forbidden.status, 403);
   match(
     forbidden.text,
-    /Token shop is not authorized: this request requires the \\"describe\\" permission on topic other/,
+    /Token shop is not authorized: this request requires the \\"read\\" permission on topic other/,
   );
   const reader = await server.native({ token });
   equal((await reader.fetch({ topic: "orders", partition: 0, offset: 0 })).next, 0);

@@ -104,6 +104,13 @@ test("restore recovers configs, records and committed offsets, clamping the offs
   }
 });
 
+test("restore denies all access to users until ACLs are created", async () => {
+  const fixture = await SingleNodeFixture.with("a");
+  await fixture.pass(3_000);
+  await fixture.restart({ restore: true }, new FaultyDisk());
+  assert.deepEqual(fixture.broker.securityStore.rulesOf("CN=intern", "10.0.0.1"), []);
+});
+
 test("restore keeps the retention that a topic inherited from a dynamic broker config", async () => {
   const fixture = await SingleNodeFixture.with("a");
   const config = { "log.retention.ms": "-1" };

@@ -616,7 +616,7 @@ export interface Topic {
   readonly name: string;
   /** A unique id, which changes if the topic is deleted and recreated. */
   readonly topicId: string;
-  /** The configs that are set on the topic. */
+  /** The configs that are set on the topic. Empty unless the token has `describe_configs` on the topic. */
   readonly config: Readonly<Record<string, string>>;
   readonly partitions: readonly {
     readonly partition: number;

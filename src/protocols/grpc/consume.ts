@@ -25,6 +25,7 @@ export const consume = grpcMethod(SENTINEL_FILE.service.methods.Consume, async (
   if (request.max_bytes < 0) {
     throw new SentinelError("invalid_request", `max_bytes must not be negative, got ${request.max_bytes}`);
   }
+  call.broker.security.authorize("read", "topic", topic);
   await call.broker.refreshIfUnknown([topic]);
   const count = call.broker.partitionCount(topic);
   if (count === null) throw new SentinelError("unknown_topic", `topic ${topic} not found`);

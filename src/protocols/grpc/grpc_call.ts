@@ -1,4 +1,4 @@
-import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, clientMessage, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ownerOfClient } from "../../broker/dispatcher.ts";
 import { RequestCost, UNAUTHENTICATED_OWNER } from "../../broker/request_cost.ts";
@@ -196,7 +196,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (this.isOver) return;
     if (error.code === "internal") this.#services.onInternalError?.(error);
     if (error.code === "invalid_request") this.#services.onUnread?.();
-    const status = statusFields(statusOf(error), error.message);
+    const status = statusFields(statusOf(error), clientMessage(error));
     this.#stream.end(this.#hasResponded ? status : [...RESPONSE_HEADERS, ...status]);
     this.#finish();
   }

@@ -1,4 +1,4 @@
-import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, clientMessage, SentinelError } from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ownerOfClient } from "../../broker/dispatcher.ts";
@@ -292,7 +292,7 @@ function reject(stream: Http2Stream, error: SentinelError): true {
   stream.end([
     [":status", "200"],
     ["content-type", "application/grpc"],
-    ...statusFields(statusOf(error), error.message),
+    ...statusFields(statusOf(error), clientMessage(error)),
   ]);
   return true;
 }

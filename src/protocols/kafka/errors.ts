@@ -1,4 +1,4 @@
-import { asSentinelError, type ErrorCode, ERRORS, type SentinelError } from "../../base/errors.ts";
+import { asSentinelError, clientMessage, type ErrorCode, ERRORS, type SentinelError } from "../../base/errors.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
 
 /** Error messages may quote client input, and Kafka strings are limited to 32,767 bytes. */
@@ -26,7 +26,7 @@ const KAFKA_CODE_OVERRIDES: Partial<Readonly<Record<ErrorCode, number>>> = {
 export function apiErrorOf(error: SentinelError): ApiError {
   const errorCode = KAFKA_CODE_OVERRIDES[error.code] ?? error.definition.kafkaError ??
     KAFKA_ERRORS.UNKNOWN_SERVER_ERROR;
-  return { errorCode, errorMessage: error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed() };
+  return { errorCode, errorMessage: clientMessage(error).slice(0, MESSAGE_CHARS_MAX).toWellFormed() };
 }
 
 /** Like `apiErrorOf`, but accepts any thrown value. Internal errors are bugs and are reported to `onInternalError`. */

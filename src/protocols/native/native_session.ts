@@ -1,6 +1,13 @@
 import { unreachable } from "../../base/assert.ts";
 import type { Cancelable } from "../../base/async.ts";
-import { asSentinelError, type ErrorCode, type FieldError, SentinelError } from "../../base/errors.ts";
+import {
+  asSentinelError,
+  clientDetails,
+  clientMessage,
+  type ErrorCode,
+  type FieldError,
+  SentinelError,
+} from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ClientIdCache, ownerOfClient } from "../../broker/dispatcher.ts";
@@ -326,14 +333,14 @@ function truncated({ pointer, detail }: FieldError): Payload {
 function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Array[] {
   const { kafkaError, retryable } = error.definition;
   // Truncation can split a surrogate pair, and a lone surrogate is not valid CBOR text.
-  const message = error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed();
+  const message = clientMessage(error).slice(0, MESSAGE_CHARS_MAX).toWellFormed();
   const payload = writePayload({
     code: error.code,
     message,
     kafkaError,
     retryable,
     ...(error.errors.length === 0 ? {} : { errors: error.errors.slice(0, ERRORS_MAX).map(truncated) }),
-    ...(Object.keys(error.details).length === 0 ? {} : { details: error.details }),
+    ...(Object.keys(error.details).length === 0 ? {} : { details: clientDetails(error) }),
   });
   return encodeFrame(ERROR_REPLY, correlationId, payload);
 }

@@ -1,4 +1,5 @@
 /** Handlers for authentication and for administering users, ACLs, quotas and tokens. */
+import { validateRules } from "../../base/acl_rule.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { SigningKeyDescription, TokenDescription } from "../../security/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
@@ -46,7 +47,9 @@ export async function handleAuthenticate(context: HandlerContext, payload: Uint8
 }
 
 export async function handleCreateToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  const { token, description } = await broker.security.createToken(readPayload(payload, createTokenRequest));
+  const request = readPayload(payload, createTokenRequest);
+  validateRules(request.rules);
+  const { token, description } = await broker.security.createToken(request);
   return { token, description: encodeToken(description) } satisfies CreateTokenReply;
 }
 
@@ -96,7 +99,9 @@ export async function handleRemoveUser({ broker }: HandlerContext, payload: Uint
 }
 
 export async function handleCreateAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.security.createAcls(readPayload(payload, createAclsRequest).acls);
+  const { acls } = readPayload(payload, createAclsRequest);
+  validateRules(acls);
+  await broker.security.createAcls(acls);
   return {};
 }
 

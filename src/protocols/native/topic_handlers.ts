@@ -1,4 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
+import { withVisibleConfig } from "../../broker/visible_config.ts";
 import { withPartitionStates } from "../../partitions/describe_topic.ts";
 import { partitionMetadata } from "./cluster_handlers.ts";
 import type { HandlerContext } from "./handler_context.ts";
@@ -36,7 +37,7 @@ export async function handleDescribeTopic(context: HandlerContext, payload: Uint
   await context.broker.refreshIfUnknown([topic]);
   const known = context.broker.describeTopic(topic);
   if (known === null) throw new SentinelError("unknown_topic", `topic ${topic} does not exist`);
-  const description = await withPartitionStates(context.broker, known);
+  const description = withVisibleConfig(context.broker, await withPartitionStates(context.broker, known));
   return {
     name: description.name,
     topicId: description.topicId,

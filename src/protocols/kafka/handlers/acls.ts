@@ -2,7 +2,7 @@
  * DescribeAcls, CreateAcls and DeleteAcls (APIs 29 to 31). Validation order and error messages follow Kafka's AclApis
  * and AclControlManager. A broker without a secret responds like a Kafka broker without an authorizer.
  */
-import { type Acl, type AclFilter, aclSchema, CLUSTER } from "../../../base/acl_rule.ts";
+import { type Acl, type AclFilter, aclSchema, CLUSTER, nameProblem } from "../../../base/acl_rule.ts";
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import {
@@ -138,7 +138,11 @@ function aclOf(creation: Creation): Acl | AdminError {
     );
   }
   const parsed = aclSchema.safeParse({ principal, host, permission, operation, resource, pattern, name });
-  if (parsed.success) return parsed.data;
+  if (parsed.success) {
+    // Other names may contain any character, and a Kafka cluster's ACLs for them must remain importable.
+    const problem = resource === "topic" ? nameProblem(parsed.data) : null;
+    return problem === null ? parsed.data : invalid(`Invalid ACL: it can never match, because ${problem}`);
+  }
   const { path, message } = parsed.error.issues[0]!;
   return invalid(`Invalid ACL: ${path.join(".")} ${message}`);
 }
