@@ -84,6 +84,8 @@ export const ERRORS = {
   fenced_leader_epoch: define(409, 74, true, "The request's leader epoch is older than the broker's"),
   unknown_leader_epoch: define(503, 75, true, "The request's leader epoch is newer than the broker's"),
   key_not_found: define(404, null, false, "The topic has no record with this key"),
+  unknown_scheduled_record: define(404, null, false, "The scheduled record is not pending"),
+  already_published: define(409, null, false, "The scheduled record is being published and cannot be canceled"),
   topic_not_compacted: define(409, null, false, "Key lookup requires a compacted topic"),
   key_index_behind: define(503, null, true, "The key index has not caught up with the partition"),
   unknown_token: define(404, 91, false, "The token does not exist"),

@@ -24,6 +24,7 @@ export const FEATURES = {
   racks: 1,
   reassignmentThrottle: 1,
   signingKeys: 1,
+  scheduledRecords: 1,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -579,6 +579,31 @@ export const LIMITS = {
   /** How often expired deduplication ids are deleted. */
   dedupExpiryIntervalMs: 60_000,
 
+  /** The longest delay of a scheduled record. */
+  scheduleDelayMsMax: 366 * 86_400_000,
+  /** Partitions of `__scheduled`. Each topic uses one of them. */
+  scheduledTopicPartitions: 8,
+  /** Pending records per partition of `__scheduled`, of which one principal gets half. Each uses 40 bytes of memory. */
+  scheduledRecordsMax: 2_000_000,
+  /** Their total size, which every replica reads once at startup. */
+  scheduledBytesMax: 2_048 * MIB,
+  /** Records that are published together. A round costs three fsyncs. */
+  scheduleRoundRecords: 1_000,
+  /** The size of a round, and of a page of scheduled records. One record may exceed it. */
+  scheduleRoundBytes: 1 * MIB,
+  /** Concurrent rounds per partition of `__scheduled`. A topic without a leader occupies one until it times out. */
+  scheduleRoundsMax: 32,
+  /** Log bytes per read of `__scheduled`: a few milliseconds of work. */
+  scheduleReadBytes: 256 * KIB,
+  /** Records that are due together are often adjacent in the log, so this much is read for each of them. */
+  scheduleReadAheadBytes: 256,
+  /** The longest sleep while records are pending, after which a clock change or a deleted topic is noticed. */
+  scheduleCheckMs: 1_000,
+  /** Delay before a failed round or read is retried. */
+  scheduleRetryMs: 1_000,
+  /** Delay before a scheduled record that its topic has rejected is offered again. */
+  scheduleRejectedRetryMs: 60_000,
+
   /** Key-value stores: key size. Keys are stored in full in index entries and in each table's key range. */
   storeKeyBytesMax: 64 * KIB,
   /** Value size: the largest record batch plus its framing. */

@@ -5,6 +5,7 @@ import { GROUP_OPERATIONS, GROUP_RPCS, LEASE_OPERATIONS } from "./operations/gro
 import type { Operation } from "./operations/operation.ts";
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { SECURITY_OPERATIONS, SECURITY_RPCS } from "./operations/security.ts";
+import { SCHEDULED_OPERATIONS, SCHEDULER_RPCS } from "./operations/scheduled.ts";
 import { TOPIC_OPERATIONS, TOPIC_RPCS } from "./operations/topics.ts";
 
 /** The operations that clients can call. A nested table becomes a namespace, as in `broker.groups.join(…)`. */
@@ -13,6 +14,7 @@ export const CLIENT_OPERATIONS = {
   ...TOPIC_OPERATIONS,
   ...CLUSTER_OPERATIONS,
   keys: KEY_OPERATIONS,
+  scheduled: SCHEDULED_OPERATIONS,
   groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS },
   security: SECURITY_OPERATIONS,
   placement: PLACEMENT_OPERATIONS,
@@ -22,6 +24,7 @@ export const CLIENT_OPERATIONS = {
 export const INTERNAL_OPERATIONS = {
   records: RECORD_RPCS,
   dedup: DEDUP_RPCS,
+  scheduler: SCHEDULER_RPCS,
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
   cluster: CLUSTER_RPCS,

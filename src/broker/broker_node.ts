@@ -10,6 +10,7 @@ import type { Replica } from "../cluster/replica.ts";
 import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { GroupService } from "../coordinator/group/group_service.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
+import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
@@ -72,6 +73,7 @@ export class BrokerNode {
   readonly dedup: DedupService;
   readonly fetchService: FetchService;
   readonly groups: GroupService;
+  readonly scheduler: SchedulerService;
   readonly keyIndexes: KeyIndexes;
   readonly reassignmentReconciler: ReassignmentReconciler;
 
@@ -144,6 +146,7 @@ export class BrokerNode {
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, quotas: security });
+    this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup });
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
@@ -182,6 +185,7 @@ export class BrokerNode {
     if (this.member !== null) this.#joinCluster(this.member);
     await this.keyIndexes.resume();
     this.groups.open();
+    this.scheduler.start();
     this.#phase = "serving";
     this.#maintenance.start();
     this.#warnOfLoweredMinIsr();
@@ -397,6 +401,7 @@ export class BrokerNode {
     this.forwarder.isClosed = true;
     this.#relay?.stop();
     this.#maintenance.stop();
+    this.scheduler.stop();
     try {
       await this.topics.close(new SentinelError("shutting_down", "The broker is shutting down"));
     } finally {

@@ -2,6 +2,7 @@ import { CLUSTER, type Operation as AclOperation, type Resource } from "../base/
 import type { SentinelError } from "../base/errors.ts";
 import type { Owner } from "../base/fair_share.ts";
 import type { QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
+import { SCHEDULED_TOPIC } from "../metadata/internal_topics.ts";
 import type { PendingRecords } from "../partitions/produce/pending_records.ts";
 import type { Actor, Origin } from "../security/audit_log.ts";
 import { authorizationError, type Authorizer, shareOwnerOf, userOf } from "../security/authorizer.ts";
@@ -47,6 +48,7 @@ export class Caller {
 
   /** With a null `name`, returns whether the operation is allowed on at least one resource of the type. */
   allows(operation: AclOperation, resource: Resource, name: string | null): boolean {
+    if (name === SCHEDULED_TOPIC && operation === "read" && resource === "topic") return false;
     return this.authorizer.allows(operation, resource, name);
   }
 

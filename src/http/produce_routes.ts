@@ -2,6 +2,7 @@
 import { asSentinelError, type FieldError, SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import type { ScheduleResult } from "../broker/operations/scheduled.ts";
 import type { AckDurability, ProduceOptions, ProduceOutcome, ProducerRecord } from "../partitions/types.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
@@ -74,6 +75,14 @@ async function produce(
   options: ProduceOptions,
 ): Promise<Response> {
   const header = idempotencyKeyOf(exchange);
+  if (records.some(({ schedule }) => schedule !== undefined)) {
+    if (options.expectedOffset !== undefined) {
+      throw new SentinelError("invalid_parameter", "If-Match cannot be used with delayMs or deliverAt");
+    }
+    const keyed = { ...options, isRetryKey: header?.isRetryKey ?? false };
+    const result = await app.broker.scheduled.produce(topic, header?.key ?? null, records, keyed);
+    return respondWithScheduled(exchange, result, records);
+  }
   const hasDedupIds = records.some(({ dedupId }) => dedupId !== undefined);
   if (header !== null || hasDedupIds) {
     const keyed = { ...options, isRetryKey: header?.isRetryKey ?? false };
@@ -107,6 +116,24 @@ function respondWithOutcomes(
   const body = acknowledgment(outcomes, records.length);
   if (listsResults) body["results"] = resultsOf(outcomes, records, exchange.id);
   return respond(exchange, 200, body, headers);
+}
+
+/** A scheduled record has no offset yet, so the response has only `results`. */
+function respondWithScheduled(
+  exchange: Exchange,
+  { outcomes, scheduled }: ScheduleResult,
+  records: readonly ProducerRecord[],
+): Response {
+  const failed = outcomes.find((outcome) => !outcome.ok);
+  if (failed !== undefined && scheduled.size === 0 && outcomes.every(({ ok }) => !ok)) {
+    throw asSentinelError(failed.error);
+  }
+  const results = resultsOf(outcomes, records, exchange.id);
+  for (const [index, { offset, dueMs, isDuplicate }] of scheduled) {
+    const duplicate = isDuplicate && records[index]!.dedupId !== undefined;
+    results[index] = { scheduledId: String(offset), deliverAt: dueMs, ...(duplicate && { duplicate }) };
+  }
+  return respond(exchange, failed === undefined ? 200 : 207, { results });
 }
 
 function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | undefined): ProduceOptions {

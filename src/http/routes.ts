@@ -38,6 +38,7 @@ import {
 import { getNode, nodeQuerySchema, nodeSchema } from "./node_routes.ts";
 import { produceRaw, produceRecords } from "./produce_routes.ts";
 import { readPartition, readTopic } from "./read_routes.ts";
+import { cancelScheduled, listScheduled } from "./scheduled_routes.ts";
 import * as schemas from "./schemas.ts";
 import { searchQuerySchema, searchResponseSchema, searchTopic } from "./search_routes.ts";
 import {
@@ -108,7 +109,7 @@ export const ROUTES: readonly Route[] = [
     acceptsNdjson: true,
     acceptsIdempotencyKey: true,
     responses: {
-      200: schemas.produceResponseSchema,
+      200: schemas.produceRecordsResponseSchema,
       202: schemas.noQuerySchema,
       207: schemas.partialResponseSchema,
     },
@@ -159,6 +160,23 @@ export const ROUTES: readonly Route[] = [
     responses: { 200: searchResponseSchema },
     acceptsUrlToken: true,
     handle: searchTopic,
+  },
+  {
+    method: "GET",
+    path: `${TOPIC}/scheduled`,
+    operationId: "listScheduled",
+    summary: "List the records that wait for their due time",
+    query: schemas.scheduledQuerySchema,
+    responses: { 200: schemas.scheduledListSchema },
+    handle: listScheduled,
+  },
+  {
+    method: "DELETE",
+    path: `${TOPIC}/scheduled/:id`,
+    operationId: "cancelScheduled",
+    summary: "Cancel a scheduled record",
+    responses: { 204: null },
+    handle: cancelScheduled,
   },
   {
     method: "GET",

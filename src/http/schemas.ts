@@ -48,6 +48,8 @@ export const recordSchema = z.lazy(() =>
     timestamp: offset.optional().describe("Unix time in milliseconds"),
     partition: partition.optional(),
     dedupId: z.string().min(1).optional().describe(DEDUP_ID),
+    delayMs: offset.optional().describe("Append the record after this many milliseconds, at most 366 days"),
+    deliverAt: offset.optional().describe("Append the record at this Unix time in milliseconds"),
     offset: offset.optional().describe("No effect. Accepted so that a consumed record can be produced again"),
     topic: z.string().optional().describe("No effect, like offset"),
   }).meta({ id: "Record" })
@@ -95,6 +97,13 @@ const recordResultSchema = z.lazy(() =>
     duplicate: z.literal(true).optional().describe("The record with this dedupId was stored earlier, at this offset"),
   })
 );
+const scheduledResultSchema = z.lazy(() =>
+  z.object({
+    scheduledId: z.string().describe("Cancels the record until it is due"),
+    deliverAt: offset.describe("The due time, in Unix milliseconds"),
+    duplicate: z.literal(true).optional().describe("A record with this dedupId was scheduled earlier, with this id"),
+  })
+);
 export const produceResponseSchema = z.lazy(() =>
   z.object({
     acks: z.array(z.object({ partition, first: offset, count: z.number().int() })),
@@ -104,6 +113,14 @@ export const produceResponseSchema = z.lazy(() =>
     results: z.array(recordResultSchema).optional().describe("One per record. Present if any record has a dedupId"),
     durability: durabilitySchema,
   })
+);
+
+export const produceRecordsResponseSchema = z.lazy(() =>
+  z.union([
+    produceResponseSchema,
+    z.object({ results: z.array(z.union([recordResultSchema, scheduledResultSchema])) })
+      .describe("The response if any record has delayMs or deliverAt"),
+  ])
 );
 
 export const problemSchema = z.lazy(() =>
@@ -122,7 +139,7 @@ export const problemSchema = z.lazy(() =>
 
 export const partialResponseSchema = z.lazy(() =>
   z.object({
-    results: z.array(z.union([recordResultSchema, z.object({ problem: problemSchema })])),
+    results: z.array(z.union([recordResultSchema, scheduledResultSchema, z.object({ problem: problemSchema })])),
   })
 );
 
@@ -154,6 +171,22 @@ export const readPartitionQuerySchema = z.lazy(() =>
   z.strictObject({
     ...readQueryShape,
     to: offsetText.optional().describe("End offset, exclusive"),
+  })
+);
+
+export const SCHEDULED_ID = /^[0-9]{1,15}$/;
+export const scheduledQuerySchema = z.lazy(() =>
+  z.strictObject({
+    after: z.string().regex(SCHEDULED_ID).optional().describe("The `next` of the previous page"),
+    limit: integerText(1, LIMITS.scheduleRoundRecords).optional(),
+  })
+);
+export const scheduledListSchema = z.lazy(() =>
+  z.object({
+    total: z.number().int().describe("The number of pending records of the topic"),
+    records: z.array(z.looseObject({ scheduledId: z.string(), deliverAt: offset, partition: partition.optional() }))
+      .describe("In the order in which they were scheduled. Keys, values and headers are encoded as in a read"),
+    next: z.string().optional(),
   })
 );
 

@@ -1,4 +1,4 @@
-/** The broker's internal topics. As in Kafka, clients can read them but cannot write to them or delete them. */
+/** The broker's internal topics. As in Kafka, clients can read most of them but cannot write to them or delete them. */
 import { SentinelError } from "../base/errors.ts";
 import type { TopicConfig } from "./topic_config.ts";
 
@@ -8,7 +8,10 @@ export const OFFSETS_TOPIC = "__consumer_offsets";
 /** Earlier versions stored idempotency keys here. It is no longer created or read, and empties by retention. */
 export const IDEMPOTENCY_TOPIC = "__idempotency_keys";
 
-export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC]);
+/** Stores delayed records until they are due. No client can read it, because it holds the data of other topics. */
+export const SCHEDULED_TOPIC = "__scheduled";
+
+export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC, SCHEDULED_TOPIC]);
 
 /**
  * Segments are small so that they load quickly at startup (Kafka's `offsets.topic.segment.bytes`). The batch size limit
@@ -19,6 +22,12 @@ export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
   "max.message.bytes": "67108864",
   "segment.bytes": "104857600",
   "storage.engine": "log",
+};
+
+export const SCHEDULED_TOPIC_CONFIG: TopicConfig = {
+  ...OFFSETS_TOPIC_CONFIG,
+  "compression.type": "producer",
+  "durability": "fsync",
 };
 
 export function isInternalTopic(name: string): boolean {
@@ -38,16 +47,17 @@ export function assertNotInternal(name: string): void {
  * repaired.
  */
 export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
-  if (topic !== OFFSETS_TOPIC) return;
+  if (topic !== OFFSETS_TOPIC && topic !== SCHEDULED_TOPIC) return;
   const check = (name: string, isSafe: (value: string | undefined) => boolean, allowed: string): void => {
     const value = after[name];
     if (value === before[name] || isSafe(value)) return;
     const detail = `Cannot set ${name} of internal topic ${topic} to ${value ?? "its default"}: that could lose ` +
-      `committed offsets. Use ${allowed}`;
+      `${topic === OFFSETS_TOPIC ? "committed offsets" : "scheduled records"}. Use ${allowed}`;
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
   };
   check("cleanup.policy", (value) => value === "compact", "compact");
   check("durability", (value) => value === "fsync" || value === undefined, "fsync");
+  if (topic === SCHEDULED_TOPIC) check("compression.type", (value) => value === "producer", "producer");
   // Retention has no effect on a topic that is only compacted.
   if (after["cleanup.policy"] === "compact") return;
   check("retention.bytes", (value) => value === undefined || value === "-1", "-1");

@@ -86,6 +86,12 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       "Records that were not stored again because of their dedupId or idempotency key",
       counters.duplicateRecords,
     ) +
+    gauge("sentinel_scheduled_records", "Delayed records that this node will publish", broker.scheduled.ownCount) +
+    counter(
+      "sentinel_scheduled_records_published_total",
+      "Delayed records that this node has appended to their topics",
+      counters.scheduledRecordsPublished,
+    ) +
     compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
     lsmFamilies(lsm);
 }

@@ -31,6 +31,7 @@ export function emptyCounters(): BrokerCounters {
     keyIndexRebuilds: 0,
     keyIndexFailures: 0,
     duplicateRecords: 0,
+    scheduledRecordsPublished: 0,
   };
 }
 

@@ -5,7 +5,7 @@ import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/peers.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
 import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
-import type { RecordInput } from "../records/record.ts";
+import type { RecordInput, Schedule } from "../records/record.ts";
 import type { TopicRegistry } from "./topic_registry.ts";
 import type { CommitPolicyFactory } from "../cluster/partition_store.ts";
 import type { FollowerState } from "../cluster/replica.ts";
@@ -361,6 +361,7 @@ export interface BrokerCounters {
   keyIndexFailures: number;
   /** Records that were not stored again, because of their `dedupId` or idempotency key. */
   duplicateRecords: number;
+  scheduledRecordsPublished: number;
 }
 
 /** Callbacks for events that belong to no request, and optional components. */
@@ -398,6 +399,8 @@ export interface ProducerRecord {
   readonly partition?: PartitionId;
   /** For `produceIdempotent`: the first record with this id wins. */
   readonly dedupId?: string;
+  /** For `scheduled.produce`: when to append the record. */
+  readonly schedule?: Schedule;
 }
 
 /** The outcome for one partition of a multi-partition produce request. */

@@ -15,6 +15,9 @@ export interface RecordInput {
   readonly timestamp?: TimestampMs;
 }
 
+/** When a delayed record is due: after a number of milliseconds, or at a Unix time in milliseconds. */
+export type Schedule = { readonly delayMs: number } | { readonly deliverAt: TimestampMs };
+
 /** A consumed record. Its byte arrays are views into the batch that it was read from. */
 export interface StoredRecord {
   readonly offset: Offset;

@@ -6,13 +6,14 @@ import type { PartitionId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { isBytes } from "../bytes/is_bytes.ts";
 import { encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
-import type { RecordHeader, RecordInput } from "./record.ts";
+import type { RecordHeader, RecordInput, Schedule } from "./record.ts";
 
 /** A record decoded from a request body, with its explicit partition if it has one. */
 export interface DecodedRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
   readonly dedupId?: string;
+  readonly schedule?: Schedule;
 }
 
 /** `offset` and `topic` have no effect. They are accepted so that a consumed record can be produced again unchanged. */
@@ -27,7 +28,7 @@ export const RECORD_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 /** The fields that only the HTTP API supports. */
-const HTTP_FIELDS: ReadonlySet<string> = new Set(["dedupId"]);
+const HTTP_FIELDS: ReadonlySet<string> = new Set(["dedupId", "delayMs", "deliverAt"]);
 
 /** Kafka's partition numbers are int32. */
 const PARTITION_MAX = 2_147_483_647;
@@ -93,10 +94,30 @@ export function assembleRecord(
   const record: RecordInput = timestamp === undefined
     ? { key, value, headers }
     : { key, value, headers, timestamp: timestamp satisfies TimestampMs };
-  const decoded = partition === undefined ? { record } : { record, partition };
+  let decoded: DecodedRecord = partition === undefined ? { record } : { record, partition };
+  if (fields["delayMs"] !== undefined || fields["deliverAt"] !== undefined) {
+    const schedule = readSchedule(fields, pointer);
+    if (isFieldError(schedule)) return schedule;
+    decoded = { ...decoded, schedule };
+  }
   const dedupId = fields["dedupId"];
   if (dedupId === undefined) return decoded;
   return isDedupId(dedupId) ? { ...decoded, dedupId } : fieldError(`${pointer}/dedupId`, DEDUP_ID_RULE);
+}
+
+function readSchedule(fields: Readonly<Record<string, unknown>>, pointer: string): Schedule | FieldError {
+  const { delayMs, deliverAt, timestamp } = fields;
+  const [name, value] = delayMs === undefined ? ["deliverAt", deliverAt] : ["delayMs", delayMs];
+  if (delayMs !== undefined && deliverAt !== undefined) {
+    return fieldError(pointer, "Specify either delayMs or deliverAt, not both");
+  }
+  if (timestamp !== undefined) {
+    return fieldError(`${pointer}/timestamp`, "A delayed record gets its timestamp when it is published. Omit it");
+  }
+  if (!isIntegerUpTo(value, Number.MAX_SAFE_INTEGER)) {
+    return fieldError(`${pointer}/${name}`, `${name} must be a non-negative integer, in milliseconds`);
+  }
+  return delayMs === undefined ? { deliverAt: value } : { delayMs: value };
 }
 
 export const DEDUP_ID_RULE = `dedupId must be a string of 1 to ${LIMITS.dedupIdBytesMax} bytes in UTF-8`;

@@ -21,6 +21,7 @@ const RPC_NAMES = words(`
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
   createSigningKey removeSigningKey
   appendDeduplicated hasDedupIds
+  cancelScheduled listScheduled schedule
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");

@@ -207,3 +207,41 @@ test("startTestBroker() accepts corsOrigins for browser tests", async () => {
   const response = await fetch(`${broker.http}/livez`, { headers: { origin: "http://localhost:5173" } });
   assert.equal(response.headers.get("access-control-allow-origin"), "http://localhost:5173");
 });
+
+test("delayed records can be produced, listed and canceled", async () => {
+  await using broker = await startLiveBroker();
+  const path = "/v1/topics/jobs";
+  const deliverAt = Date.now() + 86_400_000;
+  const later = { key: "k", value: "later", headers: [["h", "v"]] };
+  const records = [{ value: "now" }, { ...later, deliverAt, dedupId: "a" }, { value: "too", deliverAt, partition: 0 }];
+  const { results } = await (await broker.post(`${path}/records`, records)).json() as Json;
+  assert.deepEqual(results, [{ partition: 0, offset: 0 }, { scheduledId: "0", deliverAt }, {
+    scheduledId: "1",
+    deliverAt,
+  }]);
+  const repeated = await broker.post(`${path}/records`, { value: "other", delayMs: 1, dedupId: "a" });
+  assert.deepEqual(await repeated.json(), { results: [{ ...results[1], duplicate: true }] });
+  assert.deepEqual(await broker.json(`${path}/scheduled?limit=1`), {
+    total: 2,
+    records: [{ ...results[1], ...later }],
+    next: "0",
+  });
+  assert.deepEqual((await broker.json(`${path}/scheduled?after=0`)).records, [
+    { ...results[2], partition: 0, value: "too", headers: [] },
+  ]);
+  const cancel = async (id: string): Promise<number> => {
+    const response = await fetch(`${broker.url}${path}/scheduled/${id}`, { method: "DELETE" });
+    await response.text();
+    return response.status;
+  };
+  assert.deepEqual([await cancel("0"), await cancel("0"), await cancel("x")], [204, 404, 422]);
+  assert.equal(await broker.metric("sentinel_scheduled_records"), 1);
+
+  await (await broker.post(`${path}/records`, { value: "due", deliverAt: 0 })).text();
+  const page = await broker.json(`${path}/partitions/0/records?from=1&wait=20`);
+  assert.deepEqual(page.records.map(({ value }: Json) => value), ["due"]);
+  for (const fields of [{ delayMs: -1 }, { delayMs: "5" }, { delayMs: 1, deliverAt }, { delayMs: 1, timestamp: 1 }]) {
+    const response = await broker.post(`${path}/records`, { value: "a", ...fields });
+    assert.deepEqual([response.status, (await response.json() as Json).code], [422, "invalid_record"]);
+  }
+});

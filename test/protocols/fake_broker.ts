@@ -70,6 +70,12 @@ export class FakeBroker implements BrokerApi {
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
   readonly security = NO_SECURITY;
+  readonly scheduled: BrokerApi["scheduled"] = {
+    produce: () => Promise.reject(new SentinelError("unsupported_version", "The fake broker does not delay records")),
+    list: async () => ({ records: [], total: 0, hasMore: false }),
+    cancel: () => Promise.reject(new SentinelError("unknown_scheduled_record", "Nothing is scheduled")),
+    ownCount: 0,
+  };
   readonly placement: BrokerApi["placement"] = {
     describe: () => new Map(),
     electPreferred: async () => "leads_already",

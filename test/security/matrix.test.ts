@@ -93,6 +93,8 @@ const REQUESTS: readonly RequestCase[] = [
  * Requests that are not denied without this permission: the broker filters the response or reports an unknown topic.
  */
 const FILTERED: Readonly<Record<string, readonly string[]>> = {
+  // Without Delete, a client can still cancel its own scheduled records.
+  "delete topic": ["HTTP DELETE /v1/topics/:topic/scheduled/:id"],
   "describe topic": [
     ...["DeleteTopics", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
     ...["OffsetFetch", "Produce"].map(kafka),

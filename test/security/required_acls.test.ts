@@ -139,9 +139,9 @@ test("each HTTP route checks the ACLs in required_acls.ts and runs no protected 
     const authorizer = recordingAuthorizer();
     const status = await sendHttp(viewOf(broker, authorizer), route);
     deepEqual([...authorizer.checked].sort(), required, route);
-    // These routes fail for other reasons: the key does not exist, and tokens and ACLs require authentication to be
+    // These routes fail for other reasons: the key or record does not exist, and tokens and ACLs require authentication to be
     // enabled.
-    ok(status < 300 || /\/(?:keys|signing-keys|tokens|acls)/.test(route), `${route}: ${status}`);
+    ok(status < 300 || /\/(?:keys|scheduled\/|signing-keys|tokens|acls)/.test(route), `${route}: ${status}`);
     if (deniedStatus >= 300) equal(deniedStatus, 403, route);
   }
 });

@@ -137,6 +137,8 @@ export const HTTP_ACLS: Readonly<Record<string, readonly string[]>> = {
   "GET /v1/topics/:topic/partitions/:partition/records": ["describe topic", "read topic"],
   "GET /v1/topics/:topic/records": ["describe topic", "read topic"],
   "GET /v1/topics/:topic/search": ["describe topic", "read topic"],
+  "GET /v1/topics/:topic/scheduled": ["read topic"],
+  "DELETE /v1/topics/:topic/scheduled/:id": ["delete topic", "write topic"],
   "GET /v1/topics/:topic/keys/:key": ["read topic"],
   "GET /v1/topics/:topic/keys/": ["read topic"],
   "GET /v1/topics": ["describe topic"],

@@ -254,7 +254,8 @@ export async function sendHttp(view: BrokerApi, route: string): Promise<number> 
   const [method, path] = route.split(" ") as [string, string];
   // Use a separate group, because active leases would block the other requests to `orders`.
   const group = path.endsWith("/leases") ? "workers" : "orders";
-  const named = path.replace(":partition", "0").replace(":group", group).replace(/:\w+/g, "orders");
+  const named = path.replace(":partition", "0").replace(":group", group).replace("scheduled/:id", "scheduled/0")
+    .replace(/:\w+/g, "orders");
   const url = `http://localhost${named}${QUERIES[route] ?? ""}`;
   const body = HTTP_BODIES[route];
   const request = new Request(url, {

@@ -77,7 +77,7 @@ export class FaultyDisk implements Disk {
   readonly root = new DirectoryNode();
   before: (effect: Effect) => void | Promise<void> = () => {};
   /** Reads are not effects, so they have their own hook. */
-  beforeRead: (path: string) => void | Promise<void> = () => {};
+  beforeRead: (path: string, bytes: number) => void | Promise<void> = () => {};
   after: (effect: Effect) => void = () => {};
   readonly effects: Effect[] = [];
   /** The number of open files. A nonzero value at the end of a test is a leak. */
@@ -191,7 +191,7 @@ export class FaultyDisk implements Disk {
     return {
       readAt: async (position, into) => {
         mustBeOpen("read");
-        await this.beforeRead(path);
+        await this.beforeRead(path, into.length);
         const found = node.bytes.subarray(position, position + into.length);
         into.set(found);
         return found.length;

@@ -322,7 +322,7 @@ export function authorizeProduce(caller: Caller, topic: string, node: BrokerNode
     (node.topics.get(topic) === undefined ? caller.authorizeCreate(topic) : null);
 }
 
-function bytesOf(records: readonly ProducerRecord[]): number {
+export function bytesOf(records: readonly Pick<ProducerRecord, "record">[]): number {
   return sum(records.map(({ record }) => recordBytes(record, 0, 0)));
 }
 

@@ -1,0 +1,316 @@
+/**
+ * Accepts, cancels and publishes the records of one `__scheduled` partition while this node leads it.
+ *
+ * Each topic is published independently, in rounds of three steps:
+ *
+ * 1. Commit a `publishing` record that lists the due records. From then on, they cannot be canceled.
+ * 2. Append them to the topic, each with a deduplication id, and wait for the fsync.
+ * 3. Commit their tombstones.
+ *
+ * A new leader repeats step 2 for an unfinished round, and the ids prevent duplicates.
+ */
+import { KeyedMutex } from "../../base/async.ts";
+import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import type { Epoch, Offset } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { encodeBase64 } from "../../bytes/base64.ts";
+import { buildInternalBatch } from "../../cluster/internal_batch.ts";
+import { assertLeads } from "../../cluster/offline_replica.ts";
+import type { Replica } from "../../cluster/replica.ts";
+import type { DedupService } from "../../partitions/dedup/dedup_service.ts";
+import type { TopicRegistry } from "../../partitions/topic_registry.ts";
+import type { BrokerCounters } from "../../partitions/types.ts";
+import { type Cancel, type Clock, expiryTimeOf } from "../../platform/clock.ts";
+import type { Random } from "../../platform/random.ts";
+import type { PartitionClient } from "../runtime/partition_client.ts";
+import { ScheduleIndex } from "./schedule_index.ts";
+import { newScheduleKey, SCHEDULE_FORMAT, type ScheduledRecord, type ScheduleRecord } from "./schedule_records.ts";
+import type { PendingPage, RecordToSchedule, ScheduleAck, ScheduleRequest } from "./types.ts";
+
+export interface SchedulerOptions {
+  readonly topics: TopicRegistry;
+  readonly dedup: Pick<DedupService, "append">;
+  readonly partitionClient: () => Pick<PartitionClient, "produceIdempotent">;
+  /** The cluster's clock. */
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly counters: BrokerCounters;
+  readonly onError: (error: SentinelError) => void;
+}
+
+/** No principal's name starts with a line feed. */
+const PUBLISH_OPTIONS = { acks: "all", flushes: true, owner: "\nscheduler" } as const;
+
+type Due = readonly [Offset, ScheduledRecord];
+
+/** The outcome of step 2. A record that is in neither list must be tried again. */
+interface Publication {
+  readonly published: Due[];
+  readonly rejected: Offset[];
+  error: SentinelError | null;
+}
+
+export class SchedulerShard {
+  readonly replica: Replica;
+  readonly index: ScheduleIndex;
+  readonly #options: SchedulerOptions;
+  /** Orders step 1 and cancellation, by topic id. */
+  readonly #locks = new KeyedMutex();
+  /** The topics that have a round in progress. */
+  readonly #running = new Set<string>();
+  /** When each topic whose last round failed may try again, in monotonic time. */
+  readonly #retryMs = new Map<string, number>();
+  #timer: { readonly cancel: Cancel; readonly atMs: number } | null = null;
+  #isClosed = false;
+
+  constructor(replica: Replica, options: SchedulerOptions) {
+    this.replica = replica;
+    this.#options = options;
+    this.index = new ScheduleIndex({ ...options, replica, onChange: this.#wake });
+    replica.onRole.add(this.#wake);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.replica.onRole.delete(this.#wake);
+    this.index.close();
+  }
+
+  // -- Requests -------------------------------------------------------------------------------------------------------
+
+  /** Stores the records, and returns one result for each. Fails with `overloaded` if the account is at a limit. */
+  async schedule(request: ScheduleRequest): Promise<ScheduleAck[]> {
+    await this.#catchUp();
+    const { index } = this;
+    const pending = request.records.map(({ id }) => index.offsetOf(id));
+    const fresh = request.records.filter((_, at) => pending[at] === undefined);
+    const stored = (fresh.length === 0 ? [] : await this.#store(request, fresh)).values();
+    return request.records.map(({ dueMs }, at) => {
+      const { offset, isDuplicate } = pending[at] === undefined
+        ? stored.next().value!
+        : { offset: pending[at], isDuplicate: true };
+      if (!isDuplicate) return { offset, dueMs, isDuplicate };
+      const original = index.topics.get(request.topicId)?.get(offset);
+      return { offset, dueMs: original?.dueMs ?? this.#options.clock.nowMs(), isDuplicate };
+    });
+  }
+
+  async #store(request: ScheduleRequest, fresh: readonly RecordToSchedule[]): Promise<Omit<ScheduleAck, "dueMs">[]> {
+    const { clock, random, dedup, topics } = this.#options;
+    const { replica, index } = this;
+    const { topicId, owner, account } = request;
+    const windowEndMs = clock.nowMs() + (topics.get(replica.topic)?.settings.dedupWindowMs ?? 0);
+    const records = fresh.map(({ record, partition, dueMs, id, hasDedupId }) => {
+      const [key, dedupId] = [newScheduleKey(random), hasDedupId && dueMs >= windowEndMs ? id : null];
+      const fields = { key, topicId, dueMs, owner, account, dedupId, partition, record };
+      return SCHEDULE_FORMAT.encode({ kind: "scheduled", ...fields });
+    });
+    const bytes = records.reduce((sum, { value }) => sum + value!.length, 0);
+    const charges = [[index.records, records.length], [index.bytes, bytes]] as const;
+    for (const [share, amount] of charges) {
+      if (amount <= share.available(account)) continue;
+      throw share.error(
+        account,
+        `The request needs ${amount} more. Cancel scheduled records, or wait until they are due`,
+      );
+    }
+    // Concurrent requests must not pass the check together, so the records are charged until the index has them.
+    for (const [share, amount] of charges) share.add(account, amount);
+    try {
+      const append = { records, ids: fresh.map(({ id }) => id), partitionCount: null };
+      const { ranges } = await dedup.append(replica.topic, replica.partition, append, { acks: "all", flushes: true });
+      // The records are committed, so a failure to index them is not the client's.
+      await index.catchUp().catch(() => {});
+      return ranges.flatMap(({ first, count, isDuplicate }) =>
+        Array.from({ length: count }, (_, at) => ({ offset: first + at, isDuplicate }))
+      );
+    } finally {
+      for (const [share, amount] of charges) share.release(account, amount);
+    }
+  }
+
+  /**
+   * Cancels a pending record of `owner`, or of anyone if that is null. Fails with `unknown_scheduled_record` or
+   * `already_published`.
+   */
+  cancel(topicId: string, offset: Offset, owner: string | null): Promise<void> {
+    return this.#locks.run(topicId, async () => {
+      const epoch = await this.#catchUp();
+      const record = await this.#readPending(topicId, offset, owner);
+      if (this.index.publishing(topicId).includes(offset)) {
+        throw new SentinelError("already_published", `Scheduled record ${offset} is due and is being published`);
+      }
+      await this.#commit([{ kind: "finished", key: record.key, topicId, offset }], epoch);
+    });
+  }
+
+  async #readPending(topicId: string, offset: Offset, owner: string | null): Promise<ScheduledRecord> {
+    const record = this.index.isPending(topicId, offset) && (await this.index.read(topicId, [offset])).get(offset);
+    if (record && (owner === null || owner === record.owner)) return record;
+    // A leader that has been replaced without noticing lacks the newest records.
+    await this.replica.confirmLeadership?.();
+    const detail =
+      `Scheduled record ${offset} is not pending: it was published or canceled, never existed, or belongs ` +
+      "to another principal";
+    throw new SentinelError("unknown_scheduled_record", detail);
+  }
+
+  /** Returns at most `countMax` pending records with offsets from `from` on. */
+  async list(topicId: string, from: Offset, countMax: number): Promise<PendingPage> {
+    await this.replica.confirmLeadership?.();
+    await this.#catchUp();
+    const schedule = this.index.topics.get(topicId);
+    const offsets: Offset[] = [];
+    let [bytes, hasMore] = [0, false];
+    for (const offset of schedule?.offsetsFrom(from) ?? []) {
+      bytes += schedule!.get(offset)!.bytes;
+      hasMore = offsets.length >= countMax || (offsets.length > 0 && bytes > LIMITS.scheduleRoundBytes);
+      if (hasMore) break;
+      offsets.push(offset);
+    }
+    const total = schedule?.size ?? 0;
+    const records = [...await this.index.read(topicId, offsets)]
+      .map(([offset, { dueMs, partition, record }]) => ({ offset, dueMs, partition, record }));
+    return { records, total, hasMore };
+  }
+
+  // -- Publishing -----------------------------------------------------------------------------------------------------
+
+  /** Starts a round for each topic that has due records, and sets the timer for the others. */
+  readonly #wake = (): void => {
+    if (this.#isClosed || !this.replica.isLeader || this.replica.failure !== null) return;
+    const { clock, topics } = this.#options;
+    const [nowMs, monotonicMs] = [expiryTimeOf(clock), clock.monotonicMs()];
+    let waitMs = Infinity;
+    for (const topicId of this.#retryMs.keys()) if (!this.index.topics.has(topicId)) this.#retryMs.delete(topicId);
+    for (const [topicId, schedule] of this.index.topics) {
+      if (this.#running.has(topicId)) continue;
+      const isUrgent = topics.nameOf(topicId) === null || this.index.publishing(topicId).length > 0;
+      const retryInMs = (this.#retryMs.get(topicId) ?? 0) - monotonicMs;
+      const dueInMs = Math.max(isUrgent ? 0 : schedule.nextDueMs - nowMs, retryInMs);
+      if (dueInMs > 0) waitMs = Math.min(waitMs, dueInMs, LIMITS.scheduleCheckMs);
+      else if (this.#running.size < LIMITS.scheduleRoundsMax) void this.#run(topicId);
+    }
+    if (monotonicMs + waitMs >= (this.#timer?.atMs ?? Infinity)) return;
+    this.#timer?.cancel();
+    const cancel = clock.after(Math.ceil(waitMs), () => {
+      this.#timer = null;
+      this.#wake();
+    });
+    this.#timer = { cancel, atMs: monotonicMs + waitMs };
+  };
+
+  async #run(topicId: string): Promise<void> {
+    const { clock, topics, onError } = this.#options;
+    this.#running.add(topicId);
+    try {
+      await topics.confirmDeleted([topicId]);
+      await (topics.nameOf(topicId) === null ? this.#drop(topicId) : this.#publishRound(topicId));
+      this.#retryMs.delete(topicId);
+    } catch (thrown) {
+      const error = asSentinelError(thrown);
+      if (!this.#retryMs.has(topicId) && this.replica.isLeader && !this.#isClosed) {
+        const detail = `Cannot publish the scheduled records of ${
+          topics.nameOf(topicId) ?? topicId
+        } yet: ${error.message}`;
+        onError(new SentinelError(error.code, detail, { cause: error }));
+      }
+      this.#retryMs.set(topicId, clock.monotonicMs() + LIMITS.scheduleRetryMs);
+    }
+    this.#running.delete(topicId);
+    // Move the topic to the end, so that topics take turns if more are due than may run.
+    const schedule = this.index.topics.get(topicId);
+    if (schedule !== undefined && this.index.topics.delete(topicId)) this.index.topics.set(topicId, schedule);
+    this.#wake();
+  }
+
+  async #publishRound(topicId: string): Promise<void> {
+    const { clock, counters, onError, topics } = this.#options;
+    const { epoch, offsets } = await this.#locks.run(topicId, async () => {
+      const epoch = await this.#catchUp();
+      if (this.index.publishing(topicId).length === 0) {
+        const due = this.#due(topicId, expiryTimeOf(clock));
+        if (due.length > 0) await this.#commit([{ kind: "publishing", topicId, offsets: due }], epoch);
+      }
+      return { epoch, offsets: this.index.publishing(topicId) };
+    });
+    const records = await this.index.read(topicId, offsets);
+    const due = offsets.flatMap((offset): Due[] => records.has(offset) ? [[offset, records.get(offset)!]] : []);
+    if (due.length === 0) return;
+    const outcome: Publication = { published: [], rejected: [], error: null };
+    await this.#publish(topicId, due, outcome);
+    const isComplete = outcome.published.length + outcome.rejected.length === due.length;
+    const finished = tombstonesOf(outcome.published);
+    if (isComplete) finished.push({ kind: "publishing", topicId, offsets: [] });
+    if (finished.length > 0) await this.#commit(finished, epoch);
+    counters.scheduledRecordsPublished += outcome.published.length;
+    if (!isComplete) throw outcome.error;
+    if (outcome.rejected.length === 0) return;
+    const laterMs = clock.nowMs() + LIMITS.scheduleRejectedRetryMs;
+    for (const offset of outcome.rejected) this.index.topics.get(topicId)?.postpone(offset, laterMs);
+    const detail = `Topic ${topics.nameOf(topicId)} rejected ${outcome.rejected.length} scheduled records, such as ` +
+      `${outcome.rejected[0]}: ${outcome.error!.message}. They stay pending. Change the topic's config, or cancel them`;
+    onError(new SentinelError(outcome.error!.code, detail));
+  }
+
+  /** Step 2. If the topic's config has changed and some records are now invalid, bisects to publish the others. */
+  async #publish(topicId: string, due: readonly Due[], outcome: Publication): Promise<void> {
+    const { topics, partitionClient } = this.#options;
+    const name = topics.nameOf(topicId);
+    if (name === null) throw new SentinelError("unknown_topic", "The topic was deleted");
+    const records = due.map(([, { key, record, partition }]) => ({
+      record,
+      dedupId: encodeBase64(key),
+      ...(partition !== null && { partition }),
+    }));
+    try {
+      for (const each of (await partitionClient().produceIdempotent(name, null, records, PUBLISH_OPTIONS)).outcomes) {
+        if (each.ok) outcome.published.push(...each.indexes.map((at) => due[at]!));
+        else outcome.error = asSentinelError(each.error);
+      }
+    } catch (thrown) {
+      outcome.error = asSentinelError(thrown);
+      if (outcome.error.code !== "too_large" && outcome.error.code !== "invalid_record") return;
+      if (due.length === 1) return void outcome.rejected.push(due[0]![0]);
+      await this.#publish(topicId, due.slice(0, due.length >> 1), outcome);
+      await this.#publish(topicId, due.slice(due.length >> 1), outcome);
+    }
+  }
+
+  /** Removes one round of the records of a deleted topic. */
+  async #drop(topicId: string): Promise<void> {
+    const epoch = await this.#catchUp();
+    const records = await this.index.read(topicId, this.#due(topicId, Infinity));
+    await this.#commit([...tombstonesOf([...records]), { kind: "publishing", topicId, offsets: [] }], epoch);
+  }
+
+  #due(topicId: string, nowMs: number): Offset[] {
+    return this.index.topics.get(topicId)?.due(nowMs, LIMITS.scheduleRoundRecords, LIMITS.scheduleRoundBytes) ?? [];
+  }
+
+  /** Returns the leader epoch in which the index has all committed records. */
+  async #catchUp(): Promise<Epoch> {
+    const { replica } = this;
+    if (replica.failure !== null) throw replica.failure;
+    assertLeads(replica);
+    const { epoch } = replica;
+    await this.index.catchUp();
+    return epoch;
+  }
+
+  /** Appends the records as one batch, unless the leader has changed, and waits until they are indexed. */
+  async #commit(records: readonly ScheduleRecord[], epoch: Epoch): Promise<void> {
+    const { replica } = this;
+    const batch = buildInternalBatch(replica.topic, records, SCHEDULE_FORMAT, this.#options.clock.nowMs());
+    for (let capacity = replica.waitForCapacity(); capacity !== null; capacity = replica.waitForCapacity()) {
+      await capacity;
+    }
+    await replica.append([batch], { epoch }).acknowledged;
+    await this.index.catchUp();
+  }
+}
+
+function tombstonesOf(records: readonly Due[]): ScheduleRecord[] {
+  return records.map(([offset, { key, topicId }]) => ({ kind: "finished", key, topicId, offset }));
+}
