@@ -21,6 +21,7 @@ export const FEATURES = {
   metadataObservers: 1,
   nodeFencing: 1,
   nodeReplacement: 1,
+  queueSettings: 1,
   racks: 1,
   reassignmentThrottle: 1,
   signingKeys: 1,

@@ -459,12 +459,21 @@ export const LIMITS = {
   leaseRecordsMax: 1_000,
   /** The longest that a worker may hold a lease without extending it: the maximum SQS visibility timeout. */
   leaseMsMax: 43_200_000,
-  /**
-   * Leased or released records per group and partition: the maximum of Kafka's group.share.partition.max.record.locks.
-   */
+  /** Held records per group and partition: the maximum of Kafka's group.share.partition.max.record.locks. */
   leasedPartitionRecordsMax: 10_000,
   /** Leased or released records across all groups, 8 bytes each plus their lease. */
   leasedRecordsMax: 2_000_000,
+  /**
+   * Records per group that wait for a retry or for their key. The group then reads no new records, which bounds its
+   * memory and its load time.
+   */
+  queueWaitingRecordsMax: 100_000,
+  /** Groups with queue settings per node. They never expire, and each can name `leaseTopicsMax` topics. */
+  queuesMax: 4_000,
+  /** The reason of a nack, which becomes a header of the dead letter. */
+  nackReasonBytesMax: 1_024,
+  /** The shortest retention of a new dead-letter topic: the longest that SQS keeps a message. */
+  deadLetterRetentionMsMin: 14 * 86_400_000,
   /** Acknowledgments, releases and extensions per call. */
   leaseChangesMax: 1_000,
   /** Topics that one call may acquire leases from. */
@@ -485,7 +494,8 @@ export const LIMITS = {
   finishedLeasesMax: 32,
   /** Bytes moved to or from a dead-letter topic in one step. */
   deadLetterStepBytes: 1 * MIB,
-  /** Retry delay after a failed move to the dead-letter topic. */
+  /** Retry delay after a failed move to the dead-letter topic. It doubles from the first value to the second. */
+  deadLetterRetryMsMin: 250,
   deadLetterRetryMs: 10_000,
   /** Lag series per /metrics response. A separate series counts the omitted ones. */
   metricsLagSeriesMax: 10_000,

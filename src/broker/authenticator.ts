@@ -221,7 +221,8 @@ export class Authenticator {
       ? new SentinelError("unauthenticated", `The certificate's name ${name} starts with the prefix of an OIDC issuer`)
       : null;
     const error = () => reserved ?? securityStore.notReadyError;
-    return this.#revocableDispatcherFor(this.#userAuthorizer({ kind: "user", name }, address, error));
+    const authorizer = this.#userAuthorizer({ kind: "user", name }, address, error);
+    return this.#revocableDispatcherFor({ ...authorizer, origin: { address, isCertificate: true } });
   }
 
   /** Returns the credential against which a cleartext password is checked. It prefers the cheaper hash. */
@@ -296,7 +297,7 @@ export class Authenticator {
       }
       return rules;
     };
-    return aclAuthorizer(current, principal, authenticationError);
+    return { ...aclAuthorizer(current, principal, authenticationError), origin: { address, isCertificate: false } };
   }
 
   #mac(text: string): Uint8Array {

@@ -1,8 +1,9 @@
 /** Assembles the operation table from `operations/`, and derives from it the API that protocols call. */
 import { CLUSTER_OPERATIONS, CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
-import { GROUP_OPERATIONS, GROUP_RPCS, LEASE_OPERATIONS } from "./operations/groups.ts";
+import { GROUP_OPERATIONS, GROUP_RPCS } from "./operations/groups.ts";
 import type { Operation } from "./operations/operation.ts";
+import { LEASE_OPERATIONS, QUEUE_OPERATIONS, QUEUE_RPCS } from "./operations/queues.ts";
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { SECURITY_OPERATIONS, SECURITY_RPCS } from "./operations/security.ts";
 import { SCHEDULED_OPERATIONS, SCHEDULER_RPCS } from "./operations/scheduled.ts";
@@ -15,7 +16,7 @@ export const CLIENT_OPERATIONS = {
   ...CLUSTER_OPERATIONS,
   keys: KEY_OPERATIONS,
   scheduled: SCHEDULED_OPERATIONS,
-  groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS },
+  groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS, queues: QUEUE_OPERATIONS },
   security: SECURITY_OPERATIONS,
   placement: PLACEMENT_OPERATIONS,
 };
@@ -27,6 +28,7 @@ export const INTERNAL_OPERATIONS = {
   scheduler: SCHEDULER_RPCS,
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
+  queues: QUEUE_RPCS,
   cluster: CLUSTER_RPCS,
   security: SECURITY_RPCS,
 };

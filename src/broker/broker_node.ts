@@ -8,7 +8,7 @@ import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
-import { GroupService } from "../coordinator/group/group_service.ts";
+import { GroupService, type GroupServiceOptions } from "../coordinator/group/group_service.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
@@ -34,15 +34,17 @@ import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions
 import type { Clock } from "../platform/clock.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
+import { authorizerOf, type Identity, isAdmin } from "../security/identity.ts";
 import type { SecurityStore } from "../security/security_store.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import type { BrokerApi } from "./broker_api.ts";
-import { Router, rpcMethods } from "./dispatcher.ts";
+import { type CallerDispatcher, Dispatcher, Router, rpcMethods } from "./dispatcher.ts";
 import { ControllerClient } from "./forwarding/controller_client.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
 import { Relay } from "./forwarding/relay.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
+import { GROUP_OPERATIONS } from "./operations/groups.ts";
 import { RECORD_OPERATIONS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
@@ -145,7 +147,7 @@ export class BrokerNode {
     const syncMetadata = member && (() => this.controllerClient.sync());
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
-    this.groups = new GroupService({ ...coordinators, random, settings, quotas: security });
+    this.groups = new GroupService({ ...coordinators, random, settings, ...this.#queueAccess() });
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup });
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
@@ -277,6 +279,12 @@ export class BrokerNode {
     this.nodeRegistry!.requireFeature(feature, action);
   }
 
+  /** Returns the broker for background work on behalf of `owner`, with its current ACLs and quotas. */
+  actAs(owner: Identity): CallerDispatcher {
+    const quotas = isAdmin(owner) ? undefined : this.security;
+    return new Dispatcher(this, this.member !== null).forCaller(authorizerOf(this.security, owner), quotas);
+  }
+
   /** Returns this node's replica of a partition, and throws unless it is the leader. */
   leaderReplica(topic: string, partition: PartitionId): Replica {
     const replica = replicaOf(mustGet(this.topics, topic), partition);
@@ -330,6 +338,13 @@ export class BrokerNode {
     const methods = new Map([...rpcMethods(this), ...this.#relay?.methods ?? []]);
     const isCutOff = (): boolean => member?.isCutOff ?? false;
     return new Forwarder({ node, peers: this.#relay, view: member?.view, metadata, clock, methods, isCutOff });
+  }
+
+  #queueAccess(): Pick<GroupServiceOptions, "actAs" | "leaderLagsMs"> {
+    return {
+      actAs: (owner) => this.actAs(owner),
+      leaderLagsMs: (lags) => this.router.run(GROUP_OPERATIONS.lagsMs, [lags]),
+    };
   }
 
   #createPartitionClient(): PartitionClient {

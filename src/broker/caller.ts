@@ -1,12 +1,11 @@
 import { CLUSTER, type Operation as AclOperation, type Resource } from "../base/acl_rule.ts";
 import type { SentinelError } from "../base/errors.ts";
 import type { Owner } from "../base/fair_share.ts";
-import type { QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
 import { SCHEDULED_TOPIC } from "../metadata/internal_topics.ts";
 import type { PendingRecords } from "../partitions/produce/pending_records.ts";
 import type { Actor, Origin } from "../security/audit_log.ts";
 import { authorizationError, type Authorizer, shareOwnerOf, userOf } from "../security/authorizer.ts";
-import { type ClientQuota, NO_QUOTAS, type Quotas } from "../security/quotas.ts";
+import { type ClientQuota, type Quotas } from "../security/quotas.ts";
 
 export type QuotaSource = Pick<Quotas, "quotaFor">;
 
@@ -16,8 +15,6 @@ export class Caller {
   /** The owner of the entries that this client adds to shared tables. See `FairShare`. */
   readonly owner: Owner;
   readonly quota: ClientQuota;
-  /** Identifies the client's quota to another node that produces on its behalf. Null if the client is exempt. */
-  readonly quotaOwner: QuotaOwner | null;
   /** Limits the number of records in flight. It is shared with other callers. */
   readonly pendingRecords: PendingRecords;
   /** Identifies the client in the audit log. */
@@ -35,7 +32,6 @@ export class Caller {
     this.authorizer = authorizer;
     this.owner = shareOwnerOf(authorizer.principal);
     this.quota = quotas.quotaFor(user, clientId);
-    this.quotaOwner = quotas === NO_QUOTAS ? null : { user, clientId };
     this.pendingRecords = pendingRecords;
     this.actor = { principal: authorizer.principal, origin, clientId };
     this.#quotas = quotas;

@@ -7,9 +7,10 @@ import { decodeUtf8, encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { CommitPartition, GroupLag, GroupsApi } from "../coordinator/group/groups_api.ts";
 import { assertNoGroupError, type GroupDescription, groupError } from "../coordinator/group/types.ts";
-import { type Exchange, respond } from "./exchange.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
+import { encodeQueue, encodeQueueSummary, queueFields, queueSummaryFields } from "./queue_schemas.ts";
 import { readValidated } from "./request_body.ts";
 import { integerText, noQuerySchema, topicNameSchema } from "./schemas.ts";
 
@@ -52,6 +53,7 @@ export const groupListSchema = z.lazy(() =>
       topics: z.array(z.string()).describe("Topics in which the group has committed offsets"),
       lag: offset.describe("Total lag in records, over all partitions with a committed offset"),
       advancedAt: timeMs.optional().describe("When any of the group's committed offsets last changed"),
+      ...queueSummaryFields(),
     })),
     nextPageToken: z.string().optional(),
   })
@@ -83,6 +85,7 @@ export const groupSchema = z.lazy(() =>
       state: z.enum(["leased", "returned", "dead"]),
       untilMs: timeMs,
     })).describe("Leases given to HTTP workers that still have unacknowledged records"),
+    ...queueFields(),
   })
 );
 
@@ -234,18 +237,32 @@ export async function listGroups(app: HttpAppContext, exchange: Exchange): Promi
 
 async function summarizeGroup(groups: GroupsApi, groupId: string): Promise<{ readonly [key: string]: CborInput }> {
   const [description, lags] = await Promise.all([groups.describe(groupId), groups.lags(groupId)]);
+  const isQueue = typeof description !== "string" && description?.isQueue === true;
+  const status = isQueue ? await groups.queues.status(groupId) : null;
   const members = description === null || typeof description === "string" ? 0 : description.members.length;
   return {
     members,
     topics: [...new Set(lags.map(({ topic }) => topic))],
     lag: lags.reduce((sum, { lag }) => sum + lag, 0),
     ...lastAdvance(lags),
+    ...(status === null ? {} : encodeQueueSummary(status)),
   };
 }
 
 export async function getGroup(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+  readNoQuery(exchange.request.url);
+  return await respondWithGroup(app, exchange, groupOf(path));
+}
+
+export async function deleteGroup(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
   readNoQuery(exchange.request.url);
+  await app.broker.groups.whenLoaded(group);
+  assertNoGroupError(await app.broker.groups.delete(group, "delete"), group);
+  return new Response(null, { status: 204, headers: commonHeaders(exchange) });
+}
+
+export async function respondWithGroup(app: HttpAppContext, exchange: Exchange, group: string): Promise<Response> {
   const { groups } = app.broker;
   const { error } = await groups.list();
   if (error !== null) await groups.whenLoaded(group);
@@ -269,7 +286,19 @@ export async function getGroup(app: HttpAppContext, exchange: Exchange, path: Pa
     };
   });
   const leases = description.leases.map((lease) => ({ ...lease }));
-  return respond(exchange, 200, { group, state, generation, protocolType, protocol, leader, members, leases });
+  const status = description.isQueue === true ? await groups.queues.status(group) : null;
+  const queue = status === null ? {} : encodeQueue(status);
+  return respond(exchange, 200, {
+    group,
+    state,
+    generation,
+    protocolType,
+    protocol,
+    leader,
+    members,
+    leases,
+    ...queue,
+  });
 }
 
 function lastAdvance(lags: readonly GroupLag[]): { readonly advancedAt?: number } {

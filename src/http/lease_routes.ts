@@ -2,10 +2,10 @@
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
+import { utf8Bytes } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import type { ChangeOutcome } from "../coordinator/group/lease/group_leases.ts";
 import type { AcquiredLease, AcquireRequest } from "../coordinator/group/lease/leases_api.ts";
-import { type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/types.ts";
+import { type ChangeOutcome, type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/types.ts";
 import { type Exchange, respond } from "./exchange.ts";
 import { groupOf } from "./group_routes.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
@@ -17,16 +17,13 @@ import { problemSchema, storedRecordSchema, topicNameSchema } from "./schemas.ts
 const offset = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const leaseMs = z.number().int().min(1).max(LIMITS.leaseMsMax);
 const lease = z.string().describe("The lease token returned when the lease was acquired");
-const offsets = z.array(offset).min(1).max(LIMITS.leaseRecordsMax).optional().describe(
+const offsets = z.array(offset).max(LIMITS.leaseRecordsMax).optional().describe(
   "Apply only to these records of the lease",
 );
 
 export const acquireLeasesBodySchema = z.lazy(() =>
   z.strictObject({
     topics: z.array(topicNameSchema).min(1).max(LIMITS.leaseTopicsMax),
-    mode: z.enum(["ordered", "share"]).default("ordered").describe(
-      "ordered: a partition is leased to one worker at a time. share: to many workers, without ordering",
-    ),
     max: z.number().int().min(1).max(LIMITS.leaseRecordsMax).default(LIMITS.httpReadRecordsDefault).describe(
       "Maximum number of records in the response",
     ),
@@ -34,20 +31,29 @@ export const acquireLeasesBodySchema = z.lazy(() =>
     wait: z.number().int().min(0).max(LIMITS.httpWaitSecondsMax).default(0).describe(
       "Seconds to wait if no record is available",
     ),
-    leaseMs: leaseMs.default(30_000).describe("Milliseconds until unacknowledged records are redelivered"),
-    attempts: z.number().int().min(1).max(LIMITS.leaseAttemptsMax).nullable().optional().describe(
-      "Delivery attempts before a record is sent to the dead-letter topic, or null for unlimited. " +
-        "Defaults to 5 in share mode and to unlimited in ordered mode",
+    mode: z.enum(["ordered", "share"]).optional().meta(replacedBy("ordering")),
+    leaseMs: leaseMs.optional().meta(replacedBy("visibilityTimeoutMs")),
+    attempts: z.number().int().min(1).max(LIMITS.leaseAttemptsMax).nullable().optional().meta(
+      replacedBy("maxAttempts"),
     ),
   })
 );
 
+function replacedBy(setting: string): { readonly deprecated: true; readonly description: string } {
+  return { deprecated: true, description: `Use the group setting ${setting} instead` };
+}
+
 export const acquiredLeasesSchema = z.lazy(() =>
   z.object({
+    ordering: z.enum(["none", "partition", "key"]).optional().describe("Absent if there are no leases"),
+    visibilityTimeoutMs: z.number().int().optional().describe("The duration of the leases. Absent if there are none"),
     leases: z.array(z.object({
-      lease: z.string().describe("The token that identifies this lease in acks, nacks and extends"),
+      lease: z.string().describe("The token that identifies this lease in acks, nacks, extends and releases"),
       topic: z.string(),
       partition: z.number().int(),
+      sourceTopic: z.string().optional().describe(
+        "For redriven records, the topic that they came from. `topic` is then the dead-letter topic",
+      ),
       attempt: z.number().int(),
       expiresAt: z.number().int().describe("Unix time in milliseconds"),
       records: z.array(storedRecordSchema),
@@ -67,11 +73,21 @@ export const updateLeasesBodySchema = z.lazy(() =>
     nacks: z.array(z.strictObject({
       lease,
       offsets,
-      delayMs: z.number().int().min(0).max(LIMITS.leaseMsMax).default(0).describe("Delay before redelivery"),
+      delayMs: z.number().int().min(0).max(LIMITS.leaseMsMax).optional().describe(
+        "Delay before redelivery. Defaults to the group's backoff",
+      ),
       deadLetter: z.boolean().default(false).describe("Send the records to the dead-letter topic immediately"),
+      reason: z.string().refine(
+        (text) => utf8Bytes(text) <= LIMITS.nackReasonBytesMax,
+        `must be at most ${LIMITS.nackReasonBytesMax} bytes long`,
+      ).optional().describe("Stored with the dead letter if this was the last attempt"),
     })).default([]),
-    extends: z.array(z.strictObject({ lease, ms: leaseMs.describe("New lease duration, counted from now") })).default(
-      [],
+    extends: z.array(z.strictObject({
+      lease,
+      ms: leaseMs.optional().describe("New lease duration, counted from now. Defaults to the visibility timeout"),
+    })).default([]),
+    releases: z.array(z.strictObject({ lease, offsets })).default([]).describe(
+      "Return records immediately, without counting the attempt",
     ),
   })
 );
@@ -82,47 +98,40 @@ export const leaseResultsSchema = z.lazy(() =>
       z.object({
         ok: z.literal(true),
         expiresAt: z.number().int().optional().describe("New expiry of an extended lease"),
+        duplicate: z.literal(true).optional().describe("An acknowledged record was already finished"),
       }),
       z.object({ problem: problemSchema }),
-    ])).describe("One result per operation, in request order: acks, then nacks, then extends"),
+    ])).describe("One result per operation, in request order: acks, nacks, extends, then releases"),
   })
 );
-
-/**
- * Share mode uses the default of Kafka's `group.share.delivery.count.limit`. Ordered mode redelivers a record until it
- * is acknowledged.
- */
-const ATTEMPTS_DEFAULT = { share: 5, ordered: null };
 
 export async function acquireLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
   const body = await readValidated(app, exchange, acquireLeasesBodySchema);
   await app.broker.refreshIfUnknown(body.topics);
-  const partitions = body.topics.reduce((sum, topic) => sum + (app.broker.partitionCount(topic) ?? 0), 0);
-  const limit = app.limits.httpReadPartitionsMax;
-  if (partitions > limit) {
-    const detail = `The topics have ${partitions} partitions, which exceeds the limit of ${limit} per request`;
-    throw new SentinelError("invalid_parameter", detail, { details: { limit } });
-  }
+  assertPartitionsFit(app, body.topics);
   const request: AcquireRequest = {
     topics: body.topics,
     mode: body.mode,
     leaseMs: body.leaseMs,
-    attemptsMax: body.attempts === undefined ? ATTEMPTS_DEFAULT[body.mode] : body.attempts,
+    attemptsMax: body.attempts,
     recordsMax: body.max,
     bytesMax: body.maxBytes,
     waitMs: 0,
     memory: app.memory,
   };
   const leases = await acquireOrWait(app, exchange, group, request, body.wait * 1_000);
-  return respond(exchange, 200, { leases: leases.map((lease) => encodeLease(lease, exchange)) });
+  const [first] = leases;
+  // An older coordinator does not report these.
+  const terms = first?.ordering === undefined ? {} : { ordering: first.ordering, visibilityTimeoutMs: first.leaseMs };
+  return respond(exchange, 200, { ...terms, leases: leases.map((lease) => encodeLease(lease, exchange)) });
 }
 
 export async function updateLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
-  const { acks, nacks, extends: extensions } = await readValidated(app, exchange, updateLeasesBodySchema);
+  const { acks, nacks, extends: extensions, releases } = await readValidated(app, exchange, updateLeasesBodySchema);
   const limit = app.limits.leaseChangesMax;
-  const count = acks.length + nacks.length + extensions.length;
+  const count = acks.length + nacks.length + extensions.length + releases.length;
   if (count > limit) {
     const detail = `The request updates ${count} leases, which exceeds the limit of ${limit}`;
     throw new SentinelError("invalid_parameter", detail, { details: { limit } });
@@ -136,9 +145,19 @@ export async function updateLeases(app: HttpAppContext, exchange: Exchange, path
       ...nack,
     })),
     ...extensions.map(({ lease, ms }) => ({ kind: "extend" as const, claim: parseLeaseToken(lease), ms })),
+    ...releases.map(({ lease, offsets }) => ({ kind: "release" as const, claim: parseLeaseToken(lease), offsets })),
   ];
   const outcomes = changes.length === 0 ? [] : await app.broker.groups.leases.change(group, changes);
   return respond(exchange, 200, { results: outcomes.map((outcome) => encodeRpcResponse(outcome, exchange)) });
+}
+
+/** Every poll visits all partitions of its topics. */
+export function assertPartitionsFit(app: HttpAppContext, topics: readonly string[]): void {
+  const partitions = topics.reduce((sum, topic) => sum + (app.broker.partitionCount(topic) ?? 0), 0);
+  const limit = app.limits.httpReadPartitionsMax;
+  if (partitions <= limit) return;
+  const detail = `The topics have ${partitions} partitions, which exceeds the limit of ${limit} per request`;
+  throw new SentinelError("invalid_parameter", detail, { details: { limit } });
 }
 
 /** Tries to acquire leases immediately, and long-polls only if no records are available and `waitMs` is positive. */
@@ -168,13 +187,14 @@ async function acquireOrWait(
 }
 
 function encodeLease(
-  { token, topic, partition, attempt, expiresMs, records }: AcquiredLease,
+  { token, topic, partition, sourceTopic, attempt, expiresMs, records }: AcquiredLease,
   exchange: Exchange,
 ): { readonly [name: string]: CborInput } {
   return {
     lease: token,
     topic,
     partition,
+    ...(sourceTopic === undefined ? {} : { sourceTopic }),
     attempt,
     expiresAt: expiresMs,
     records: records.map((record) => encodeRecord({ record, partition }, exchange)),
@@ -182,10 +202,11 @@ function encodeLease(
 }
 
 function encodeRpcResponse(
-  { error, expiresMs }: ChangeOutcome,
+  { error, expiresMs, isDuplicate }: ChangeOutcome,
   exchange: Exchange,
 ): { readonly [name: string]: CborInput } {
+  if (isDuplicate === true) return { ok: true, duplicate: true };
   if (error === null) return expiresMs === undefined ? { ok: true } : { ok: true, expiresAt: expiresMs };
-  const detail = "The lease has expired or is unknown. Its records were already acknowledged or will be redelivered";
+  const detail = "The lease does not hold these records. They were returned, redelivered or dead-lettered";
   return { problem: problemOf(new SentinelError(error, detail), exchange.id) };
 }

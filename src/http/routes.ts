@@ -13,6 +13,7 @@ import {
 import { getCluster, getLimits, getLiveness, getMetrics, getReadiness } from "./broker_routes.ts";
 import type { Exchange } from "./exchange.ts";
 import {
+  deleteGroup,
   getGroup,
   getGroupOffsets,
   groupListQuerySchema,
@@ -37,6 +38,21 @@ import {
 } from "./lease_routes.ts";
 import { getNode, nodeQuerySchema, nodeSchema } from "./node_routes.ts";
 import { produceRaw, produceRecords } from "./produce_routes.ts";
+import {
+  listDeadLetters,
+  pauseGroup,
+  purgeDeadLetters,
+  putGroup,
+  redriveDeadLetters,
+  resumeGroup,
+} from "./queue_routes.ts";
+import {
+  deadLetterCountSchema,
+  deadLetterPageSchema,
+  deadLetterRangeSchema,
+  deadLettersQuerySchema,
+  queueSettingsSchema,
+} from "./queue_schemas.ts";
 import { readPartition, readTopic } from "./read_routes.ts";
 import { cancelScheduled, listScheduled } from "./scheduled_routes.ts";
 import * as schemas from "./schemas.ts";
@@ -265,9 +281,69 @@ export const ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/groups/:group",
     operationId: "getGroup",
-    summary: "Describe a consumer group and its members",
+    summary: "Describe a group: its members or, for a queue, its settings and depth",
     responses: { 200: groupSchema },
     handle: getGroup,
+  },
+  {
+    method: "PUT",
+    path: "/v1/groups/:group",
+    operationId: "putGroup",
+    summary: "Replace a group's queue settings",
+    body: queueSettingsSchema,
+    responses: { 200: groupSchema },
+    handle: putGroup,
+  },
+  {
+    method: "DELETE",
+    path: "/v1/groups/:group",
+    operationId: "deleteGroup",
+    summary: "Delete a group with its settings and committed offsets",
+    responses: { 204: null },
+    handle: deleteGroup,
+  },
+  {
+    method: "POST",
+    path: "/v1/groups/:group/pause",
+    operationId: "pauseGroup",
+    summary: "Stop delivering the jobs of a queue",
+    responses: { 204: null },
+    handle: pauseGroup,
+  },
+  {
+    method: "POST",
+    path: "/v1/groups/:group/resume",
+    operationId: "resumeGroup",
+    summary: "Resume a paused queue",
+    responses: { 204: null },
+    handle: resumeGroup,
+  },
+  {
+    method: "GET",
+    path: "/v1/groups/:group/dead-letters",
+    operationId: "listDeadLetters",
+    summary: "List a queue's dead letters",
+    query: deadLettersQuerySchema,
+    responses: { 200: deadLetterPageSchema },
+    handle: listDeadLetters,
+  },
+  {
+    method: "POST",
+    path: "/v1/groups/:group/redrive",
+    operationId: "redriveDeadLetters",
+    summary: "Deliver dead letters to the group again",
+    body: deadLetterRangeSchema,
+    responses: { 200: deadLetterCountSchema },
+    handle: redriveDeadLetters,
+  },
+  {
+    method: "POST",
+    path: "/v1/groups/:group/purge",
+    operationId: "purgeDeadLetters",
+    summary: "Discard dead letters",
+    body: deadLetterRangeSchema,
+    responses: { 200: deadLetterCountSchema },
+    handle: purgeDeadLetters,
   },
   {
     method: "GET",

@@ -254,6 +254,13 @@ export const TOPIC_SETTINGS = {
     default: "604800000",
     documentation: "Retention time of records. -1 means no limit",
   },
+  "retention.unfinished.enable": {
+    type: BOOLEAN,
+    default: "false",
+    documentation:
+      "Whether retention.ms keeps the records that a queue with retainUnfinished has not finished. Storing such " +
+      "queue settings enables it",
+  },
   "segment.bytes": {
     type: int(LIMITS.segmentBytesMin, LIMITS.segmentBytesMax),
     default: "1073741824",

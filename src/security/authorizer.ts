@@ -48,6 +48,8 @@ export function ownerOf(principal: Principal): string {
  */
 export interface Authorizer {
   readonly principal: Principal;
+  /** How a user connected. `identityOf` needs it to evaluate the same ACLs later. */
+  readonly origin?: { readonly address: string; readonly isCertificate: boolean };
   /**
    * Returns an error if the client is unauthenticated or its credentials have expired or been revoked, otherwise null.
    */

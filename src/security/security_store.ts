@@ -168,6 +168,14 @@ export class SecurityStore implements Omit<SecurityApi, "authorize" | "revokeSig
     return TOKEN.test(text) ? this.#table.tokenByHash(hashOf(text)) : undefined;
   }
 
+  get isAuthRequired(): boolean {
+    return this.#options.isAuthRequired;
+  }
+
+  tokenById(id: string): TokenEntry | undefined {
+    return this.#table.tokens.get(id);
+  }
+
   /** Returns an error if a previously found token has since been revoked or has expired, otherwise null. */
   validateToken(entry: TokenEntry): SentinelError | null {
     // Compare hashes, because loading a snapshot replaces every entry.

@@ -22,6 +22,8 @@ const RPC_NAMES = words(`
   createSigningKey removeSigningKey
   appendDeduplicated hasDedupIds
   cancelScheduled listScheduled schedule
+  acquireLeases configureQueue listDeadLetters pauseQueue purgeDeadLetters queueStatus redriveDeadLetters
+  retainedOffsets updateLeases
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");

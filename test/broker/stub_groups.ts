@@ -6,7 +6,15 @@ export const NO_GROUPS: GroupsApi = {
   leases: {
     acquire: () => ({ result: Promise.resolve([]), cancel: () => {} }),
     change: (_groupId, changes) => Promise.resolve(changes.map(() => ({ error: "lease_fenced" }))),
-    retryDeadLetters: () => Promise.resolve(0),
+  },
+  queues: {
+    configure: () => Promise.resolve(),
+    status: () => Promise.resolve(null),
+    ownStatuses: () => Promise.resolve([]),
+    setPaused: () => Promise.resolve(),
+    deadLetters: (_groupId, { topic }) => Promise.resolve({ topic, records: [], next: 0, end: 0 }),
+    redrive: () => Promise.resolve(0),
+    purge: () => Promise.resolve(0),
   },
   coordinatorOf: () => null,
   prepare: () => Promise.resolve("coordinator_unavailable"),

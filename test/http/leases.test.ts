@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
+import { QUEUE_DEFAULTS } from "../../src/coordinator/group/lease/queue_settings.ts";
+import { until } from "../coordinator/group/lease/queue_fixture.ts";
 import { connectNative } from "../../src/client/native/native_client.ts";
 import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -12,10 +14,18 @@ type Body = any;
 async function open(partitions = 1) {
   const platform = currentPlatform({ memory: true });
   const broker = await startTestBroker(platform, { partitions });
-  const post = async (path: string, body: unknown): Promise<{ status: number; body: Body }> => {
-    const init = { method: "POST", body: JSON.stringify(body), headers: { "content-type": "application/json" } };
-    const response = await fetch(broker.http + path, init);
-    return { status: response.status, body: await response.json() };
+  const call = async (method: string, path: string, body?: unknown): Promise<{ status: number; body: Body }> => {
+    const content = body === undefined
+      ? {}
+      : { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
+    const response = await fetch(broker.http + path, { method, ...content });
+    return { status: response.status, body: JSON.parse(await response.text() || "null") };
+  };
+  const post = (path: string, body?: unknown) => call("POST", path, body);
+  const configure = async (settings: object): Promise<Body> => {
+    const { status, body } = await call("PUT", "/v1/groups/g", { topics: ["t"], ...settings });
+    assert.equal(status, 200, JSON.stringify(body));
+    return body;
   };
   const produce = (values: readonly unknown[], topic = "t") =>
     post(`/v1/topics/${topic}/records`, { records: values.map((value) => ({ value, partition: 0 })) });
@@ -35,7 +45,7 @@ async function open(partitions = 1) {
     client.close();
     await broker.stop();
   };
-  return { broker, post, produce, acquire, ack, client, [Symbol.asyncDispose]: close };
+  return { broker, call, post, configure, produce, acquire, ack, client, [Symbol.asyncDispose]: close };
 }
 
 const valuesOf = (leases: readonly Body[]) =>
@@ -43,7 +53,8 @@ const valuesOf = (leases: readonly Body[]) =>
 
 test("ordered leases give a partition to one worker at a time", async () => {
   await using fixture = await open();
-  const { produce, acquire, ack, client } = fixture;
+  const { produce, acquire, ack, client, configure } = fixture;
+  await configure({ ordering: "partition", backoff: { initialMs: 0 } });
   await produce([1, 2, 3, 4, 5]);
   const [first] = await acquire({ max: 3 });
   assert.deepEqual(valuesOf([first]), [1, 2, 3]);
@@ -68,11 +79,11 @@ test("lease acks are idempotent for the last finishedLeasesMax leases", async ()
   await produce(Array.from({ length: LIMITS.finishedLeasesMax + 1 }, (_, at) => at));
   const acks = [];
   while (acks.length <= LIMITS.finishedLeasesMax) {
-    acks.push({ lease: (await acquire({ mode: "share", max: 1 }))[0].lease });
+    acks.push({ lease: (await acquire({ max: 1 }))[0].lease });
   }
   await ack({ acks });
   const [forgotten, ...known] = await ack({ acks });
-  assert.deepEqual(known, Array(LIMITS.finishedLeasesMax).fill({ ok: true }));
+  assert.deepEqual(known, Array(LIMITS.finishedLeasesMax).fill({ ok: true, duplicate: true }));
   const [nacked] = await ack({ nacks: acks.slice(-1) });
   assert.deepEqual([forgotten.problem.code, nacked.problem.code], ["lease_fenced", "lease_fenced"]);
 });
@@ -94,37 +105,76 @@ test("lease long poll wakes on a new record, a nack or a lease expiry", async ()
   assert.deepEqual([valuesOf([late]), late.attempt], [[2], 3]);
 });
 
-test("shared leases split a partition, dead-letter a record that exhausts its attempts, and allow a retry", async () => {
+test("shared leases split a partition, dead-letter a record that exhausts its attempts, and allow a redrive", async () => {
   await using fixture = await open();
-  const { produce, acquire, ack, client, broker } = fixture;
+  const { produce, acquire, ack, client, call, post, configure } = fixture;
   await produce([1, 2, 3, 4]);
-  const share = { mode: "share", attempts: 2 };
-  const [[left], [right]] = [await acquire({ ...share, max: 2 }), await acquire({ ...share, max: 2 })];
+  await configure({ maxAttempts: 2, backoff: { initialMs: 0 } });
+  const [[left], [right]] = [await acquire({ max: 2 }), await acquire({ max: 2 })];
   assert.deepEqual([valuesOf([left]), valuesOf([right])], [[1, 2], [3, 4]]);
   assert.deepEqual(await ack({ acks: [{ lease: right.lease }], nacks: [{ lease: left.lease }] }), [
     { ok: true },
     { ok: true },
   ]);
   // On its last attempt, a record is leased on its own.
-  const [last] = await acquire(share);
+  const [last] = await acquire();
   assert.deepEqual([valuesOf([last]), last.attempt], [[1], 2]);
-  await ack({ nacks: [{ lease: last.lease }] });
-  const [other] = await acquire(share);
+  await ack({ nacks: [{ lease: last.lease, reason: "SMTP 451" }] });
+  const [other] = await acquire();
   assert.deepEqual([valuesOf([other]), other.attempt], [[2], 2]);
   await ack({ acks: [{ lease: other.lease }] });
-  assert.deepEqual((await client.groups.committed("g")).map(({ offset }) => offset), [4]);
-  const deadLetters = await (await fetch(`${broker.http}/v1/topics/t.dead.g/records`)).json() as Body;
-  assert.deepEqual(deadLetters.records.map(({ value, headers }: Body) => [value, headers]), [["1", [
+  await until(async () => (await client.groups.committed("g"))[0]!.offset === 4);
+  const { body: page } = await call("GET", "/v1/groups/g/dead-letters?topic=t");
+  assert.deepEqual([page.topic, page.next, page.end], ["t.dead.g", 1, 1]);
+  assert.deepEqual(page.records.map(({ value, headers }: Body) => [value, headers]), [["1", [
+    ["dead-letter-reason", "SMTP 451"],
     ["dead-letter-group", "g"],
     ["dead-letter-topic", "t"],
     ["dead-letter-partition", "0"],
     ["dead-letter-attempts", "2"],
     ["dead-letter-offset", "0"],
   ]]]);
-  assert.equal(await client.groups.retryDeadLetters("g", "t"), 1);
-  assert.equal(await client.groups.retryDeadLetters("g", "t"), 0);
-  const [retried] = await acquire(share);
-  assert.deepEqual([retried.records[0].value, retried.records[0].headers, retried.attempt], ["1", [], 1]);
+  for (const records of [1, 0]) {
+    assert.deepEqual((await post("/v1/groups/g/redrive", { topic: "t" })).body, { records });
+  }
+  assert.equal((await post("/v1/groups/g/purge", { topic: "t" })).status, 409);
+  const [retried] = await acquire();
+  assert.deepEqual([valuesOf([retried]), retried.topic, retried.sourceTopic, retried.attempt], [
+    [1],
+    "t.dead.g",
+    "t",
+    1,
+  ]);
+});
+
+test("PUT, GET, pause, resume and DELETE manage a queue", async () => {
+  await using fixture = await open();
+  const { produce, acquire, ack, call, post, configure } = fixture;
+  assert.equal((await post("/v1/groups/g/pause")).status, 404);
+  await produce([1, 2, 3]);
+  assert.deepEqual((await configure({})).settings, { topics: ["t"], ...QUEUE_DEFAULTS });
+  const { body: polled } = await post("/v1/groups/g/leases", { topics: ["t"] });
+  assert.deepEqual([polled.ordering, polled.visibilityTimeoutMs], ["none", 30_000]);
+  const [{ lease }] = polled.leases;
+  const changes = {
+    acks: [{ lease, offsets: [] }],
+    nacks: [{ lease, offsets: [0] }],
+    releases: [{ lease, offsets: [1] }],
+  };
+  assert.deepEqual(await ack(changes), Array(3).fill({ ok: true }));
+
+  assert.equal((await post("/v1/groups/g/pause")).status, 204);
+  const { depth, paused, expired, problem } = await configure({ maxAttempts: null });
+  assert.deepEqual([depth, paused, expired, problem], [{ ready: 1, inFlight: 1, delayed: 1, dead: 0 }, true, 0, null]);
+  assert.deepEqual((await call("GET", "/v1/groups")).body.groups[0].depth, depth);
+  assert.deepEqual(await acquire(), []);
+  await post("/v1/groups/g/resume");
+  assert.deepEqual(valuesOf(await acquire()), [2]);
+
+  assert.equal((await call("PUT", "/v1/groups/g", { topics: ["t"], attempts: 1 })).status, 422);
+  assert.equal((await call("PUT", "/v1/groups/g", { topics: ["t"], ordering: "key" })).status, 409);
+  assert.equal((await call("DELETE", "/v1/groups/g")).status, 204);
+  assert.equal((await call("GET", "/v1/groups/g")).status, 404);
 });
 
 test("a group cannot use leases and the consumer protocol at the same time", async () => {
@@ -140,7 +190,7 @@ test("a group cannot use leases and the consumer protocol at the same time", asy
   const described = await client.groups.describe("g");
   assert.deepEqual([described.state, described.members[0]?.partitions], ["Stable", [{ topic: "t", partition: 0 }]]);
   assert.deepEqual(described.leases.map(({ first, state }) => [first, state]), [[0, "leased"]]);
-  const other = await post("/v1/groups/g/leases", { topics: ["t"], mode: "share" });
+  const other = await post("/v1/groups/g/leases", { topics: ["t"], mode: "ordered" });
   assert.deepEqual([other.status, other.body.code], [409, "inconsistent_group_protocol"]);
   await ack({ acks: [{ lease: lease.lease }] });
   const member = await client.groups.join({ group: "g", ...membership });
@@ -161,7 +211,7 @@ test("lease routes point to the invalid field and enforce their limits exactly",
     const { status, body: problem } = await post(`/v1/groups/g/${path}`, body);
     return [status, problem.code, problem.errors?.[0]?.pointer];
   };
-  assert.deepEqual(await errorOf({ topics: ["nothing"] }), [404, "unknown_topic", undefined]);
+  assert.deepEqual(await errorOf({ topics: ["nothing"] }), [200, undefined, undefined]);
   assert.deepEqual(await errorOf({ topics: [] }), [422, "invalid_parameter", "/topics"]);
   for (
     const [name, min, max] of [

@@ -50,6 +50,7 @@ const PUBLIC_OPERATIONS = new Set([
   "groups.list",
   "groups.ownLags",
   "groups.ownOffsetCount",
+  "groups.queues.ownStatuses",
   "refreshIfUnknown",
 ]);
 

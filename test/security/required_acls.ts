@@ -94,8 +94,9 @@ export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   committedOffsets: ["describe group", "describe topic"],
   listGroups: ["describe group"],
   describeGroup: ["describe group"],
-  deleteGroup: ["delete group", "describe group"],
-  retryDeadLetters: ["delete topic", "read group", "read topic", "write topic"],
+  // AlterConfigs is required only if the group has queue settings.
+  deleteGroup: ["alter_configs group", "delete group", "describe group"],
+  retryDeadLetters: ["read group", "read topic", "write topic"],
   getByKey: ["read topic"],
   authenticate: [],
   createToken: ["alter cluster"],
@@ -154,6 +155,24 @@ export const HTTP_ACLS: Readonly<Record<string, readonly string[]>> = {
   // Create and Write are checked on the dead-letter topic, and are required only to move records there.
   "POST /v1/groups/:group/leases": ["create topic", "describe topic", "read group", "read topic", "write topic"],
   "POST /v1/groups/:group/ack": ["read group"],
+  // AlterConfigs on the topics is required only for retainUnfinished. The response describes the group.
+  "PUT /v1/groups/:group": [
+    "alter_configs group",
+    "alter_configs topic",
+    "create topic",
+    "describe group",
+    "describe topic",
+    "read group",
+    "read topic",
+    "write topic",
+  ],
+  "POST /v1/groups/:group/pause": ["alter_configs group"],
+  "POST /v1/groups/:group/resume": ["alter_configs group"],
+  "GET /v1/groups/:group/dead-letters": ["describe group", "read topic"],
+  "POST /v1/groups/:group/redrive": ["read group", "read topic", "write topic"],
+  "POST /v1/groups/:group/purge": ["read group", "read topic", "write topic"],
+  // AlterConfigs is required only if the group has queue settings.
+  "DELETE /v1/groups/:group": ["alter_configs group", "delete group", "describe group"],
   "GET /v1/node": ["describe cluster"],
   "POST /v1/tokens": ["alter cluster"],
   "POST /v1/signing-keys": ["alter cluster"],

@@ -238,12 +238,16 @@ export const HTTP_BODIES: Readonly<Record<string, unknown>> = {
   },
   "POST /v1/tokens": { name: "a", rules: [{ operation: "read", resource: "topic", name: "a" }] },
   "PUT /v1/groups/:group/offsets": { offsets: [{ topic: "orders", partition: 0, offset: 0 }] },
-  "POST /v1/groups/:group/leases": { topics: ["orders"], attempts: 3 },
+  "POST /v1/groups/:group/leases": { topics: ["orders"], mode: "ordered", attempts: 3 },
+  "PUT /v1/groups/:group": { topics: ["orders"], retainUnfinished: true },
+  "POST /v1/groups/:group/redrive": { topic: "orders" },
+  "POST /v1/groups/:group/purge": { topic: "orders" },
   "POST /v1/groups/:group/ack": { acks: [{ lease: "orders:0:1:0123456789abcdef" }] },
 };
 
 const QUERIES: Readonly<Record<string, string>> = {
   "POST /v1/topics/:topic/raw": "?key=a",
+  "GET /v1/groups/:group/dead-letters": "?topic=orders",
   "DELETE /v1/acls": "?principal=User:a",
 };
 
@@ -252,8 +256,9 @@ export const openHttp = (broker: BrokerApi) => createHttpApp({ ...platform, brok
 /** Sends the sample request and returns the status, or 403 if any part of the response is a denial. */
 export async function sendHttp(view: BrokerApi, route: string): Promise<number> {
   const [method, path] = route.split(" ") as [string, string];
-  // Use a separate group, because active leases would block the other requests to `orders`.
-  const group = path.endsWith("/leases") ? "workers" : "orders";
+  // Use a separate group, because active leases and queue settings would block the other requests to `orders`.
+  const isQueue = /^(PUT|DELETE) .*:group$|\/(pause|resume|dead-letters|redrive|purge)$/.test(route);
+  const group = path.endsWith("/leases") ? "workers" : isQueue ? "queue" : "orders";
   const named = path.replace(":partition", "0").replace(":group", group).replace("scheduled/:id", "scheduled/0")
     .replace(/:\w+/g, "orders");
   const url = `http://localhost${named}${QUERIES[route] ?? ""}`;

@@ -1,9 +1,7 @@
 /**
- * Operations on consumer groups and leases. `GroupsApi` and `LeasesApi` document them. Most group operations return
+ * Operations on consumer groups. `GroupsApi` documents them. Most group operations return
  * errors as values, so they declare `denied` to report a denial in the same way.
  */
-import type { Operation as AclOperation } from "../../base/acl_rule.ts";
-import type { SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type {
@@ -16,33 +14,20 @@ import type {
   PartitionOutcome,
 } from "../../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../../coordinator/group/lag.ts";
-import { deadLetterTopic } from "../../coordinator/group/lease/dead_letters.ts";
-import type { AcquiredLease, AcquireRequest, QuotaOwner } from "../../coordinator/group/lease/leases_api.ts";
-import { type LeaseChange, parseLeaseToken } from "../../coordinator/group/lease/types.ts";
 import {
   type GroupListing,
   joinFailure,
   type LeavingMember,
   type MemberIdentity,
+  type SettingsPolicy,
   syncFailure,
   type SyncRequest,
   type TopicPartition,
 } from "../../coordinator/group/types.ts";
 import { OFFSETS_TOPIC } from "../../metadata/internal_topics.ts";
-import { recordBytes } from "../../records/build_batch.ts";
-import { sum } from "../../security/quotas.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import type { Caller } from "../caller.ts";
-import {
-  cancelableOperation,
-  firstDenial,
-  internalOperation,
-  onGroup,
-  operation,
-  property,
-  syncOperation,
-} from "./operation.ts";
-import { authorizeProduce } from "./records.ts";
+import { internalOperation, onGroup, operation, property, syncOperation } from "./operation.ts";
 import { leaderPartitionStates } from "./topics.ts";
 
 export const GROUP_OPERATIONS = {
@@ -184,11 +169,14 @@ export const GROUP_OPERATIONS = {
     idempotent: true,
   }),
 
+  /** Deleting queue settings also requires AlterConfigs on the group. */
   delete: operation({
-    handle: (node: BrokerNode, groupId: string) => node.groups.delete(groupId),
+    handle: (node: BrokerNode, groupId: string, policy?: SettingsPolicy) => node.groups.delete(groupId, policy),
     acl: onGroup("delete"),
     denied: (code) => code,
     ...ofGroup("delete"),
+    intercept: (caller, [groupId, policy], next) =>
+      next([groupId, policy === "delete" && !caller.allows("alter_configs", "group", groupId) ? "forbidden" : policy]),
     audit: ([groupId], error) => error === null ? `deleted group ${groupId}` : null,
   }),
 
@@ -229,68 +217,6 @@ export const GROUP_OPERATIONS = {
   }),
 };
 
-/** Workers need the same ACLs as group members. Dead letters are produced with the worker's own ACLs and quota. */
-export const LEASE_OPERATIONS = {
-  acquire: cancelableOperation({
-    handle: (node: BrokerNode, groupId: string, request: AcquireRequest) =>
-      node.groups.leases.acquire(groupId, request),
-    // In ordered mode, a record that cannot be dead-lettered would block its partition, so reject the request up front.
-    // In share mode, the record only waits for a worker that may move it.
-    acl: (caller, [groupId, { topics, mode, attemptsMax }], node) =>
-      caller.authorize("read", "group", groupId) ?? authorizeTopics(caller, "read", topics) ??
-        authorizeDeadLetters(caller, node, groupId, mode === "ordered" && attemptsMax !== null ? topics : []),
-    route: "group_coordinator",
-    rpcName: "takeLeases",
-    idempotent: true,
-    waitMs: ([, request]) => request.waitMs,
-    delivery: {
-      waits: ([, request]) => request.waitMs > 0,
-      withhold: (_caller, [groupId], leases, denial, node) => {
-        releaseLeases(node, groupId, leases);
-        throw denial;
-      },
-    },
-    quota: {
-      key: "consumer_byte_rate",
-      resultBytes: (leases) => sum(leases.flatMap(({ records }) => records.map((each) => recordBytes(each, 0, 0)))),
-    },
-    intercept: (caller, [groupId, request], next) => {
-      const writable = request.topics.map((topic) => deadLetterTopic(topic, groupId))
-        .filter((topic) => caller.allows("write", "topic", topic));
-      const creatable = writable.filter((topic) => caller.mayCreate(topic));
-      return next([groupId, { ...request, caller: { writable, creatable, quotaOwner: caller.quotaOwner } }]);
-    },
-  }),
-
-  change: operation({
-    handle: (node: BrokerNode, groupId: string, changes: readonly LeaseChange[]) =>
-      node.groups.leases.change(groupId, changes),
-    acl: (caller, [groupId, changes], node) => {
-      const topics = changes.flatMap((change) =>
-        change.kind === "nack" && change.isDead ? change.claim?.topic ?? [] : []
-      );
-      return caller.authorize("read", "group", groupId) ?? authorizeDeadLetters(caller, node, groupId, topics);
-    },
-    route: "group_coordinator",
-    rpcName: "changeLeases",
-    idempotent: true,
-  }),
-
-  retryDeadLetters: operation({
-    handle: (node: BrokerNode, groupId: string, topic: string, quotaOwner?: QuotaOwner | null) =>
-      node.groups.leases.retryDeadLetters(groupId, topic, quotaOwner),
-    // A retry fetches the dead letters, produces them to their original topic, and then deletes them.
-    acl: (caller, [groupId, topic]) => {
-      const source = deadLetterTopic(topic, groupId);
-      return caller.authorize("read", "group", groupId) ?? caller.authorize("write", "topic", topic) ??
-        caller.authorize("read", "topic", source) ?? caller.authorize("delete", "topic", source);
-    },
-    route: "group_coordinator",
-    rpcName: "retryDeadLetters",
-    intercept: (caller, [groupId, topic], next) => next([groupId, topic, caller.quotaOwner]),
-  }),
-};
-
 export const GROUP_RPCS = {
   listLocalGroups: internalOperation({ handle: listLocalGroups, route: "explicit", rpcName: "listGroups" }),
 
@@ -304,29 +230,7 @@ function ofGroup(groupMethod: string) {
   return { route: "group_coordinator", rpcName: "ofGroup", groupMethod } as const;
 }
 
-/** Returns leases that no worker has received, so that their records need not wait for the leases to expire. */
-function releaseLeases(node: BrokerNode, groupId: string, leases: readonly AcquiredLease[]): void {
-  const changes = leases.map(({ token }): LeaseChange => (
-    { kind: "nack", claim: parseLeaseToken(token), delayMs: 0, isDead: false }
-  ));
-  if (changes.length > 0) node.router.run(LEASE_OPERATIONS.change, [groupId, changes]).catch(() => {});
-}
-
 // -- Authorization ----------------------------------------------------------------------------------------------------
-
-function authorizeTopics(caller: Caller, operation: AclOperation, topics: readonly string[]): SentinelError | null {
-  return firstDenial(topics, (topic) => caller.authorize(operation, "topic", topic));
-}
-
-/** Requires permission to produce to the group's dead-letter topic for each of `topics`. */
-function authorizeDeadLetters(
-  caller: Caller,
-  node: BrokerNode,
-  groupId: string,
-  topics: readonly string[],
-): SentinelError | null {
-  return firstDenial(topics, (topic) => authorizeProduce(caller, deadLetterTopic(topic, groupId), node));
-}
 
 function mayDescribeLag(caller: Caller, { groupId, topic }: GroupLag): boolean {
   return caller.allows("describe", "group", groupId) && caller.allows("describe", "topic", topic);

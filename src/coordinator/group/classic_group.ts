@@ -5,8 +5,7 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
-import { GroupLeases, type LeasesReset } from "./lease/group_leases.ts";
-import type { LeaseTotals } from "./lease/leased_partition.ts";
+import { emptyQueueShares, GroupLeases, type LeasesReset, type QueueShares } from "./lease/group_leases.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
@@ -33,6 +32,7 @@ import {
   type Now,
   type OffsetToCommit,
   type RequestId,
+  type SettingsPolicy,
   type SyncRequest,
   type TopicPartition,
   type WriteId,
@@ -44,10 +44,10 @@ import { GroupMembership } from "./membership.ts";
 import { GroupRebalance } from "./rebalance.ts";
 
 /** Totals over all groups of one coordinator shard. */
-export type GroupTotals = OffsetTotals & LeaseTotals;
+export type GroupTotals = OffsetTotals & { readonly queues: QueueShares };
 
-export function emptyTotals(): GroupTotals {
-  return { committedOffsets: 0, groupsByTopic: new Map(), leasedRecords: 0 };
+export function emptyTotals(queues = emptyQueueShares()): GroupTotals {
+  return { committedOffsets: 0, groupsByTopic: new Map(), queues };
 }
 
 /** The topic of a committed offset. `topicId` is null if the record does not include it. */
@@ -73,7 +73,7 @@ export class ClassicGroup {
   constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
     this.groupId = groupId;
     this.offsets = new GroupOffsets(groupId, totals);
-    this.leases = new GroupLeases(groupId, this.#effects, this.offsets, totals);
+    this.leases = new GroupLeases(groupId, settings, this.#effects, this.offsets, totals.queues);
     this.#settings = settings;
     this.#rebalance = new GroupRebalance(groupId, settings, this.#effects);
     this.#membership = new GroupMembership(settings, this.#effects, this.#rebalance);
@@ -112,6 +112,10 @@ export class ClassicGroup {
     const member = instanceId === null ? memberTable.members.get(memberId) : memberTable.memberOfInstance(instanceId);
     if (member !== undefined) return memberBytes(protocols) - memberBytes(member.protocols);
     return memberBytes(protocols) - (memberTable.pending.has(memberId) ? memberBytes([]) : 0);
+  }
+
+  get isQueue(): boolean {
+    return this.state === "Empty" && !this.leases.isEmpty;
   }
 
   /** When `tick` must next be called, on the monotonic clock, or Infinity if no timer is due. */
@@ -163,9 +167,11 @@ export class ClassicGroup {
       return `The members of ${group} must rejoin; its committed offsets are kept`;
     }
     this.invalidRecords.add(tombstone);
-    const commit = `an offset is committed for ${partitionName(tombstone.topic, tombstone.partition)} or `;
+    const commit = tombstone.type === "offset"
+      ? `an offset is committed for ${partitionName(tombstone.topic, tombstone.partition)} or `
+      : "";
     return `Unless a later record replaces it, the offsets and leases of ${group} are unavailable until ` +
-      `${tombstone.type === "offset" ? commit : ""}the group is deleted`;
+      `${commit}the group is deleted`;
   }
 
   /**
@@ -178,7 +184,7 @@ export class ClassicGroup {
   // -- Members ------------------------------------------------------------------------------------------------------
 
   join(request: JoinRequest, requestId: RequestId, now: Now): void {
-    if (this.leases.isHeld(now)) {
+    if (this.leases.hasSettings || this.leases.isHeld(now)) {
       return this.#effects.reply(requestId, joinFailure("inconsistent_group_protocol", request.memberId));
     }
     this.#membership.join(request, requestId, now);
@@ -249,7 +255,7 @@ export class ClassicGroup {
    * the members' subscriptions cannot be parsed.
    */
   isSubscribedTo(topic: string, now: Now): boolean {
-    if (this.leases.isHeld(now, topic)) return true;
+    if (this.leases.isHeld(now, topic) || this.leases.queue?.settings?.topics.includes(topic)) return true;
     const topics = this.#subscribedTopics();
     return topics === null ? this.#rebalance.memberTable.size > 0 : topics.has(topic);
   }
@@ -273,9 +279,21 @@ export class ClassicGroup {
     this.#removeOffsets(this.offsets.partitionsOf(topic));
   }
 
-  /** Deletes the group and its committed offsets. Fails if it has members or active leases. */
-  delete(requestId: RequestId, now: Now): void {
+  /**
+   * Deletes the group and its committed offsets. Fails if it has members. A queue with settings is deleted even if it has
+   * active leases, but only if `settingsPolicy` allows it. Any other group must have none.
+   */
+  delete(requestId: RequestId, now: Now, settingsPolicy: SettingsPolicy = "keep"): void {
     if (this.state === "Dead") return this.#effects.reply(requestId, done("unknown_group"));
+    if (this.leases.hasSettings && this.state === "Empty") {
+      if (settingsPolicy !== "delete") {
+        return this.reject(requestId, settingsPolicy === "keep" ? "group_not_empty" : "forbidden_group");
+      }
+      return this.leases.whenIdle((later) => {
+        if (this.state === "Dead") return this.reject(requestId, "unknown_group");
+        this.#deleteGroup(later, (failure) => this.#effects.reply(requestId, done(failure)));
+      }, now);
+    }
     if (this.state !== "Empty" || this.leases.isHeld(now)) {
       return this.#effects.reply(requestId, done("group_not_empty"));
     }
@@ -284,7 +302,7 @@ export class ClassicGroup {
 
   /** Deletes expired offsets, and deletes the group once it is empty and has no offsets left (KIP-211). */
   expire(now: Now): void {
-    if (this.state === "Dead" || !this.invalidRecords.isEmpty) return;
+    if (this.state === "Dead" || !this.invalidRecords.isEmpty || this.leases.hasSettings) return;
     const expired = this.offsets.expired(
       now.wallMs,
       this.#settings.offsetsRetentionMinutes * 60_000,
@@ -312,7 +330,10 @@ export class ClassicGroup {
   describe(now: Now): GroupDescription {
     const leases = this.leases.describe(now);
     const held = this.leases.heldPartitions(now);
-    if (held.length > 0) return { ...this.listing(now), ...leasesAsMember(held), generation: this.generation, leases };
+    const queue = this.isQueue ? { isQueue: true as const } : {};
+    if (held.length > 0) {
+      return { ...this.listing(now), ...leasesAsMember(held), generation: this.generation, leases, ...queue };
+    }
     const { memberTable, protocolName } = this.#rebalance;
     const isStable = this.state === "Stable";
     const members = [...memberTable.members.values()].map((member): MemberDescription => {
@@ -329,6 +350,7 @@ export class ClassicGroup {
       leader: memberTable.leaderId,
       members,
       leases,
+      ...queue,
     };
   }
 
@@ -406,7 +428,7 @@ export class ClassicGroup {
       ...each,
       value: null,
     }));
-    const leases = this.leases.reset(this.leases.partitions());
+    const leases = this.leases.resetAll();
     const groupTombstone: GroupRecord = { type: "group", group: this.groupId, value: null };
     this.#rebalance.memberTable.pending.clear();
     this.#rebalance.transitionTo("Dead", now);

@@ -18,6 +18,7 @@ import type { ClassicGroup, GroupTotals } from "./classic_group.ts";
 import { GroupShares } from "./group_shares.ts";
 import { GroupStateMachine, type GroupStateMachineOptions } from "./group_state_machine.ts";
 import { decodeGroupRecord, encodeGroupRecord } from "./group_records.ts";
+import { emptyQueueShares } from "./lease/group_leases.ts";
 import type { GroupRecord, OwnedGroupRecord } from "./types.ts";
 
 type CoordinatorOptions = Pick<
@@ -47,9 +48,10 @@ export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupState
   #isStopping = false;
 
   constructor(options: GroupCoordinatorOptions) {
+    const queueShares = emptyQueueShares();
     const shares = new GroupShares(options.clock, options.onError);
     const createStateMachine = (log: InternalLog<GroupRecord>): GroupStateMachine => {
-      const machine = new GroupStateMachine(log, { ...options, shares });
+      const machine = new GroupStateMachine(log, { ...options, shares, queueShares });
       if (this.#isStopping) machine.stop();
       return machine;
     };
@@ -57,11 +59,10 @@ export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupState
   }
 
   /** Totals over all groups that this node coordinates. */
-  get totals(): Pick<GroupTotals, "committedOffsets" | "leasedRecords"> {
-    const totals = { committedOffsets: 0, leasedRecords: 0 };
+  get totals(): Pick<GroupTotals, "committedOffsets"> {
+    const totals = { committedOffsets: 0 };
     for (const machine of this.machines()) {
       totals.committedOffsets += machine.totals.committedOffsets;
-      totals.leasedRecords += machine.totals.leasedRecords;
     }
     return totals;
   }

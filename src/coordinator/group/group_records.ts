@@ -10,6 +10,7 @@ import { groupMetadataKey, groupMetadataValue } from "../../schema/internal/grou
 import { offsetCommitKey, offsetCommitValue } from "../../schema/internal/offset_commit.ts";
 import { isSchemaError } from "../../schema/message_schema.ts";
 import { decodeLeaseRecord, encodeLeaseRecord, LEASE_KEY } from "./lease/lease_records.ts";
+import { decodeQueueRecord, encodeQueueRecord, QUEUE_KEY } from "./lease/queue_record.ts";
 import type { CommittedOffset, GroupRecord, StoredGroup } from "./types.ts";
 
 /** Each key starts with an int16 record type. Kafka has used both 0 and 1 for offset commits. */
@@ -45,6 +46,10 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
     const key = withType(GROUP_KEY, groupMetadataKey.encode({ group }, KEY_VERSION));
     return { key, value: value === null ? null : encodeGroup(value) };
   }
+  if (record.type === "queue") {
+    const { key, value } = encodeQueueRecord(record);
+    return { key: withType(QUEUE_KEY, key), value };
+  }
   if (record.type !== "offset") {
     const { key, value } = encodeLeaseRecord(record);
     return { key: withType(LEASE_KEY, key), value };
@@ -67,6 +72,7 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
     return stored !== null && "invalidReason" in stored ? stored : { type: "group", group: read.group, value: stored };
   }
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
+  if (type === QUEUE_KEY) return decodeQueueRecord(body, value);
   if (!OFFSET_KEYS.includes(type)) return null;
   const read = offsetCommitKey.decode(body, KEY_VERSION);
   if (isSchemaError(read)) return { invalidReason: read.error };

@@ -7,14 +7,17 @@ import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { Random } from "../../platform/random.ts";
-import { LeaseService, type LeaseServiceOptions } from "./lease/lease_service.ts";
+import { LeaseService } from "./lease/lease_service.ts";
+import type { QueueOptions } from "./lease/queue_context.ts";
+import { QueueService } from "./lease/queue_service.ts";
 import type { LeasesApi } from "./lease/leases_api.ts";
 import type { TopicRegistry } from "../../partitions/topic_registry.ts";
 import type { LeaderLookup } from "../runtime/coordinator_runtime.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupStateMachine } from "./group_state_machine.ts";
-import { addedWeight, type GroupOffsets } from "./group_offsets.ts";
+import { addedWeight } from "./group_offsets.ts";
+import type { ClassicGroup } from "./classic_group.ts";
 import {
   type CommittedOffset,
   type GroupDescription,
@@ -24,6 +27,7 @@ import {
   type LeavingMember,
   type MemberIdentity,
   type OffsetToCommit,
+  type SettingsPolicy,
   syncFailure,
   type SyncRequest,
   type SyncResult,
@@ -42,7 +46,8 @@ import type {
 } from "./groups_api.ts";
 import { TimeLag } from "./lag.ts";
 
-export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "partitionClient" | "counters" | "quotas"> {
+export interface GroupServiceOptions
+  extends Pick<QueueOptions, "partitionClient" | "counters" | "actAs" | "leaderLagsMs"> {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
@@ -52,6 +57,7 @@ export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "partitio
 }
 
 export class GroupService implements GroupsApi {
+  readonly queues: QueueService;
   readonly #options: GroupServiceOptions;
   readonly #coordinator: GroupCoordinator;
   readonly #timeLag: TimeLag;
@@ -69,13 +75,12 @@ export class GroupService implements GroupsApi {
       isTopicDeleted: ({ topic, topicId }) =>
         topicId === null ? topics.isStandalone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
       confirmDeletedTopics: (topicIds) => topics.confirmDeleted(topicIds),
+      onLoaded: (machine) => this.queues.onLoaded(machine),
     });
     const coordinator = this.#coordinator;
-    this.#leaseService = new LeaseService({
-      ...options,
-      coordinator,
-      whenLoaded: (groupId) => this.whenLoaded(groupId),
-    });
+    const queueOptions: QueueOptions = { ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) };
+    this.#leaseService = new LeaseService(queueOptions);
+    this.queues = new QueueService(queueOptions, this.#leaseService);
   }
 
   get leases(): LeasesApi {
@@ -89,6 +94,8 @@ export class GroupService implements GroupsApi {
     // Offsets of a deleted topic must not apply to a new topic with the same name.
     topics.onChange.add((name) => {
       if (topics.get(name) === undefined) this.#coordinator.onTopicDeleted(name);
+      this.#leaseService.onTopicChanged(name);
+      this.queues.onTopicChanged(name);
     });
     this.#scheduleExpiry();
   }
@@ -246,24 +253,27 @@ export class GroupService implements GroupsApi {
     return group === undefined || group.state === "Dead" ? null : group.describe(machine.now);
   }
 
-  async delete(groupId: string): Promise<ErrorCode | null> {
+  async delete(groupId: string, settingsPolicy?: SettingsPolicy): Promise<ErrorCode | null> {
     const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return machine;
     if (machine === null) return "unknown_group";
-    return (await machine.change(groupId, false, (group, requestId, now) => group.delete(requestId, now))).error;
+    const result = await machine.change(
+      groupId,
+      false,
+      (group, requestId, now) => group.delete(requestId, now, settingsPolicy),
+    );
+    this.queues.onChanged(machine, groupId);
+    return result.error;
   }
 
   async lags(groupId: string): Promise<readonly GroupLag[]> {
     const group = this.#coordinator.get(groupId);
     if (group === undefined) return [];
-    const { offsets } = group;
-    return [...this.#lagsOf(groupId, offsets, [...offsets.committed()].sort(byPartition))];
+    return [...this.#lagsOf(group, [...group.offsets.committed()].sort(byPartition))];
   }
 
   *ownLags(): IterableIterator<GroupLag> {
-    for (const { groupId, offsets } of this.#coordinator.groups()) {
-      yield* this.#lagsOf(groupId, offsets, offsets.committed());
-    }
+    for (const group of this.#coordinator.groups()) yield* this.#lagsOf(group, group.offsets.committed());
   }
 
   get ownOffsetCount(): number {
@@ -278,19 +288,23 @@ export class GroupService implements GroupsApi {
   stop(): void {
     this.#cancelExpiry?.();
     this.#leaseService.stop();
+    this.queues.stop();
     this.#coordinator.stop();
   }
 
   // -- Internals ----------------------------------------------------------------------------------------------------
 
-  *#lagsOf(groupId: string, offsets: GroupOffsets, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
+  *#lagsOf({ groupId, offsets, leases }: ClassicGroup, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
     for (const { topic, partition, committed } of commits) {
       const replica = this.#options.topics.get(topic)?.replicas[partition];
-      if (replica === undefined || committed.offset < 0) continue;
+      const leased = leases.partitionOf({ topic, partition });
+      if (replica === undefined || committed.offset < 0 || leased?.redrive !== undefined) continue;
       const end = replica.visibleHighWatermark;
       const { offset } = committed;
       const advancedMs = offsets.advancedMs(topic, partition);
-      yield { groupId, topic, partition, offset, end, lag: Math.max(0, end - offset), advancedMs };
+      const finished = leased === undefined ? 0 : leased.next - leased.unfinished - offset;
+      const lag = Math.max(0, end - offset - finished);
+      yield { groupId, topic, partition, offset, end, lag, advancedMs, ...(finished > 0 ? { finished } : {}) };
     }
   }
 
@@ -328,6 +342,7 @@ export class GroupService implements GroupsApi {
   #scheduleExpiry(): void {
     this.#cancelExpiry = this.#options.clock.after(this.#options.settings.offsetsExpiryCheckMs, () => {
       for (const machine of this.#coordinator.machines()) machine.expire();
+      void this.queues.sweep();
       this.#scheduleExpiry();
     });
   }

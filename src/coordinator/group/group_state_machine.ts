@@ -18,7 +18,8 @@ import type { InternalLog } from "../runtime/internal_log.ts";
 import { type Cancel, type Clock, timeBoundsOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
-import { ClassicGroup, emptyTotals, type GroupOffset } from "./classic_group.ts";
+import { ClassicGroup, emptyTotals, type GroupOffset, type GroupTotals } from "./classic_group.ts";
+import type { QueueShares } from "./lease/group_leases.ts";
 import { emptyCharge, type GroupCharge, type GroupShares } from "./group_shares.ts";
 import {
   done,
@@ -51,6 +52,9 @@ export interface GroupStateMachineOptions {
   readonly confirmDeletedTopics: (topicIds: Iterable<string>) => Promise<void>;
   /** Shared by all state machines of the node. */
   readonly shares: GroupShares;
+  readonly queueShares?: QueueShares;
+  /** Called when the state machine starts serving requests. */
+  readonly onLoaded?: (machine: GroupStateMachine) => void;
 }
 
 /** A group with its timer. */
@@ -68,7 +72,7 @@ interface PendingRequest {
 }
 
 export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
-  readonly totals = emptyTotals();
+  readonly totals: GroupTotals;
   /** Called when this state machine is unloaded, because another node or a newer state machine took over its groups. */
   readonly unloadListeners = new Set<() => void>();
   readonly #options: GroupStateMachineOptions;
@@ -82,6 +86,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   constructor(log: Pick<InternalLog<GroupRecord>, "append">, options: GroupStateMachineOptions) {
     this.#log = log;
     this.#options = options;
+    this.totals = emptyTotals(options.queueShares);
   }
 
   get isUnloaded(): boolean {
@@ -236,6 +241,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       entry.group.removeDeletedTopicOffsets(this.#options.isTopicDeleted);
       this.#processEffects(entry);
     }
+    this.#options.onLoaded?.(this);
   }
 
   /** Fails pending and future JoinGroup and SyncGroup requests. Offset commits are accepted until the log closes. */
@@ -253,9 +259,10 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   /** An in-flight append may or may not be committed. The next coordinator finds out when it replays the log. */
   onUnloaded(): void {
     this.#isUnloaded = true;
-    for (const { timer, charge } of this.#entries.values()) {
+    for (const { timer, charge, group } of this.#entries.values()) {
       timer?.();
       this.#options.shares.update(charge, null);
+      group.leases.unload();
     }
     this.#entries.clear();
     const waiting = [...this.#pendingRequests.values()];

@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Epoch, NodeId, Offset, TimestampMs } from "../../base/ids.ts";
-import type { LeasesApi } from "./lease/leases_api.ts";
+import type { LeasesApi, QueuesApi } from "./lease/leases_api.ts";
 import type {
   CommittedOffset,
   GroupDescription,
@@ -14,6 +14,7 @@ import type {
   LeaveOutcome,
   LeavingMember,
   MemberIdentity,
+  SettingsPolicy,
   SyncRequest,
   SyncResult,
   TopicPartition,
@@ -59,6 +60,8 @@ export interface GroupLag extends TopicPartition {
   readonly offset: Offset;
   readonly end: Offset;
   readonly lag: number;
+  /** In a queue: the finished offsets above `offset`. They do not count as lag. */
+  readonly finished?: number;
   /** When the committed offset last changed. For an offset loaded from the log, the time of its last commit. */
   readonly advancedMs: TimestampMs;
 }
@@ -76,6 +79,7 @@ export interface FetchOffsetsOptions {
 export interface GroupsApi {
   /** Work queues, for workers that are not group members. */
   readonly leases: LeasesApi;
+  readonly queues: QueuesApi;
 
   /**
    * Creates the offsets topic if needed. Returns why the group's coordinator is unavailable, or null. Clients trigger
@@ -117,7 +121,7 @@ export interface GroupsApi {
   list(): Promise<GroupList>;
   /** Returns null if the group does not exist. */
   describe(groupId: string): Promise<ErrorCode | GroupDescription | null>;
-  delete(groupId: string): Promise<ErrorCode | null>;
+  delete(groupId: string, settingsPolicy?: SettingsPolicy): Promise<ErrorCode | null>;
 
   /** The lag on every existing partition for which the group has a committed offset. */
   lags(groupId: string): Promise<readonly GroupLag[]>;

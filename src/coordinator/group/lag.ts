@@ -74,6 +74,6 @@ export async function withLeaderEndOffsets(
   const states = new Map((await broker.partitionStates(topics)).map((each, at) => [topics[at], each]));
   return lags.map((lag) => {
     const end = states.get(lag.topic)?.[lag.partition]?.highWatermark ?? lag.end;
-    return { ...lag, end, lag: Math.max(0, end - lag.offset) };
+    return { ...lag, end, lag: Math.max(0, end - lag.offset - (lag.finished ?? 0)) };
   });
 }

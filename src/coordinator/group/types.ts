@@ -3,7 +3,7 @@ import { type ErrorCode, ERRORS, SentinelError } from "../../base/errors.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
 import { NO_BYTES } from "./group_members.ts";
-import type { LeaseDescription, LeaseRecord } from "./lease/types.ts";
+import type { LeaseDescription, LeaseRecord, QueueRecord } from "./lease/types.ts";
 
 /** Requests, results and effects of the classic consumer group state machine. */
 
@@ -177,7 +177,11 @@ export type GroupRecord =
     readonly partition: PartitionId;
     readonly value: CommittedOffset | null;
   }
-  | LeaseRecord;
+  | LeaseRecord
+  | QueueRecord;
+
+/** What deleting a group does if it has queue settings: fail as not empty, delete them, or fail as unauthorized. */
+export type SettingsPolicy = "keep" | "delete" | "forbidden";
 
 /** A record with the owner of its group, if that has one. */
 export type OwnedGroupRecord = GroupRecord & { readonly chargedTo?: string };
@@ -212,6 +216,8 @@ export interface GroupDescription {
    * The leases of HTTP workers. While any is active, `members` has one synthetic member that represents all workers.
    */
   readonly leases: readonly LeaseDescription[];
+  /** Set if the group has no members, and has queue settings or has been polled by workers. */
+  readonly isQueue?: true;
 }
 
 /** The generation in an error response. */

@@ -78,6 +78,12 @@ export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
     return replica === undefined ? null : leaderOf(replica);
   }
 
+  /** Like `confirm` followed by `of`, for a partition of the internal topic. */
+  async confirmedMachine(partition: number): Promise<M | ErrorCode> {
+    await this.#shards[partition]?.replica.confirmLeadership?.();
+    return this.#shards[partition]?.machine ?? "coordinator_unavailable";
+  }
+
   *machines(): IterableIterator<M> {
     for (const { machine } of this.#shards) if (typeof machine !== "string") yield machine;
   }

@@ -161,14 +161,14 @@ export async function handleDescribeGroup(context: HandlerContext, payload: Uint
 
 export async function handleRetryDeadLetters(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { group, topic } = readPayload(payload, retryDeadLettersRequest);
-  const records = await context.broker.groups.leases.retryDeadLetters(group, topic);
+  const records = await context.broker.groups.queues.redrive(group, { topic });
   return { records } satisfies RetryDeadLettersReply;
 }
 
 export async function handleDeleteGroup(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { group } = readPayload(payload, groupRequest);
   await context.broker.groups.whenLoaded(group);
-  assertNoGroupError(await context.broker.groups.delete(group), group);
+  assertNoGroupError(await context.broker.groups.delete(group, "delete"), group);
   return {};
 }
 

@@ -155,6 +155,7 @@ export function formatRecord(record: GroupRecord): string {
   if (record.type === "offset") {
     return `${record.topic}-${record.partition} ${record.value === null ? "deleted" : `at ${record.value.offset}`}`;
   }
+  if (record.type === "queue") return record.value === null ? "queue deleted" : "queue";
   if (record.type === "lease") {
     const { generation, value } = record;
     return `lease ${generation} ${

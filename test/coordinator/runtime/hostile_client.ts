@@ -187,7 +187,7 @@ export class HostileClient {
     this.acknowledged.add("group");
   }
 
-  async #lease({ groups: { leases } }: BrokerApi): Promise<void> {
+  async #lease({ groups: { leases, queues } }: BrokerApi): Promise<void> {
     const random = this.#random;
     const group = this.#group(`leases${random.below(2)}`);
     this.#groups.add(group);
@@ -210,11 +210,12 @@ export class HostileClient {
           { kind: "ack", claim, offsets: this.#list(3, offset) },
           { kind: "nack", claim, offsets: this.#list(3, offset), delayMs: 0, isDead: random.below(2) === 0 },
           { kind: "nack", claim, delayMs: LIMITS.leaseMsMax, isDead: false },
+          { kind: "release", claim, offsets: this.#list(3, offset) },
           { kind: "extend", claim, ms: LIMITS.leaseMsMax },
         ]));
       await leases.change(group, changes);
     }
-    if (random.below(4) === 0) await leases.retryDeadLetters(group, random.pick([TOPIC, "__consumer_offsets"]));
+    if (random.below(4) === 0) await queues.redrive(group, { topic: random.pick([TOPIC, "__consumer_offsets"]) });
   }
 
   async #produceIdempotent(broker: BrokerApi): Promise<void> {

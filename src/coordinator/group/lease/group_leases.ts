@@ -7,39 +7,64 @@
  * append are retried with the next one. The committed offset that Kafka's tools see advances in the same batch.
  */
 import type { ErrorCode } from "../../../base/errors.ts";
-import type { PartitionId } from "../../../base/ids.ts";
+import { FairShare, type Owner } from "../../../base/fair_share.ts";
+import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import { type Identity, isAdmin } from "../../../security/identity.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 import {
   done,
   type GroupEffects,
   type GroupRecord,
+  type GroupSettings,
   type Now,
   type OffsetToCommit,
   type RequestId,
   type TopicPartition,
 } from "../types.ts";
-import { type Lease, LeasedPartition, type LeaseTotals, type Offer, type OfferRead } from "./leased_partition.ts";
-import type { LeaseChange, LeaseDescription, LeaseMode, LeaseRecord, LeaseTerms } from "./types.ts";
+import { applyChange } from "./lease_changes.ts";
+import type { Lease } from "./lease_table.ts";
+import { type GrantTerms, LeasedPartition, type Offer, type OfferRead } from "./leased_partition.ts";
+import type { DeliveryCounts } from "./leases_api.ts";
+import type { StoredQueue } from "./queue_settings.ts";
+import type { ChangeOutcome, LeaseChange, LeaseDescription, LeaseMode, LeaseRecord, QueueRecord } from "./types.ts";
+
+/** The node-wide limits of queues, divided among their owners. */
+export interface QueueShares {
+  readonly leasedRecords: FairShare;
+  readonly settings: FairShare;
+}
+
+export function emptyQueueShares(): QueueShares {
+  return {
+    leasedRecords: new FairShare(LIMITS.leasedRecordsMax, "unfinished leased records"),
+    settings: new FairShare(LIMITS.queuesMax, "groups with queue settings"),
+  };
+}
+
+/** The name that an owner's queues are charged to. */
+export function chargedName(owner: Identity): Owner {
+  return owner.kind === "anonymous" || isAdmin(owner) ? null : owner.name;
+}
+
+/** A partition of one incarnation of a topic. */
+export interface IdentifiedPartition extends TopicPartition {
+  readonly topicId: string;
+}
 
 /** An offer whose records have been read from the partition. */
-export interface ReadOffer extends TopicPartition {
-  readonly topicId: string;
+export interface ReadOffer extends IdentifiedPartition {
   readonly offer: Offer;
   readonly read: OfferRead;
-  /** The secret for the new lease. */
+  /** The secret for the new leases. */
   readonly secret: string;
 }
 
-/** A granted lease, or null if the offer had no records left. */
-export type Granted = Pick<Lease, "generation" | "offsets" | "attempt"> & { readonly expiresMs: number } | null;
-
-/** The result of a lease change: an error, or the new expiry time of an extended lease. */
-export type ChangeOutcome = { readonly error: ErrorCode | null; readonly expiresMs?: number };
+export type Granted = Pick<Lease, "generation" | "offsets" | "attempt"> & { readonly expiresMs: number };
 
 /** The tombstones that delete leases, and a callback for the result of the append that includes them. */
 export interface LeasesReset {
-  readonly records: readonly LeaseRecord[];
+  readonly records: readonly (LeaseRecord | QueueRecord)[];
   settle(isStored: boolean): void;
 }
 
@@ -49,30 +74,47 @@ type WriteCallback = (failure: ErrorCode | null, now: Now) => void;
 interface WriteRound {
   readonly remaining: LeasedPartition[];
   readonly waiting: readonly WriteCallback[];
+  /** Whether the queue record is still to be written. It goes last, so that it never precedes its start offsets. */
+  hasQueue: boolean;
 }
 
 export class GroupLeases {
+  /** Why background work is failing, by the name of the task. Not stored. */
+  readonly problems = new Map<string, string>();
+  readonly deliveries: DeliveryCounts = { acked: 0, nacked: 0, released: 0, deadLettered: 0 };
   readonly #groupId: string;
+  readonly #settings: GroupSettings;
   readonly #effects: GroupEffects;
   readonly #offsets: GroupOffsets;
-  readonly #totals: LeaseTotals;
+  readonly #shares: QueueShares;
   readonly #partitions = new Map<string, Map<PartitionId, LeasedPartition>>();
-  /** The id of each topic at the time of its latest grant. */
+  /** The id of each topic at the time of its latest change. */
   readonly #topicIds = new Map<string, string>();
   readonly #changed = new Set<LeasedPartition>();
+  #queue: StoredQueue | null = null;
+  #isQueueChanged = false;
+  /** What the group's leases are charged in `QueueShares.leasedRecords`. */
+  #charge = 0;
   #waiting: WriteCallback[] = [];
   #round: WriteRound | null = null;
   #resets = 0;
 
-  constructor(groupId: string, effects: GroupEffects, offsets: GroupOffsets, totals: LeaseTotals) {
+  constructor(
+    groupId: string,
+    settings: GroupSettings,
+    effects: GroupEffects,
+    offsets: GroupOffsets,
+    shares: QueueShares,
+  ) {
     this.#groupId = groupId;
+    this.#settings = settings;
     this.#effects = effects;
     this.#offsets = offsets;
-    this.#totals = totals;
+    this.#shares = shares;
   }
 
   get isEmpty(): boolean {
-    return this.#partitions.size === 0;
+    return this.#partitions.size === 0 && this.#queue === null;
   }
 
   /** Whether an offset commit or deletion is resetting leases. No lease is granted until that write completes. */
@@ -86,85 +128,201 @@ export class GroupLeases {
   }
 
   heldPartitions(now: Now): TopicPartition[] {
-    return [...this.#all()].filter((each) => each.heldUntilMs(now) > now.monotonicMs)
+    return [...this.all()].filter((each) => each.heldLeases(now) > 0)
       .map(({ topic, partition }) => ({ topic, partition }));
   }
 
-  /** Returns what can be acquired from a partition now, or `conflict` if it has active leases in the other mode. */
-  offers(topic: string, partition: PartitionId, mode: LeaseMode, now: Now): Offer[] | "conflict" {
-    const leased = this.#partitions.get(topic)?.get(partition);
-    if (leased === undefined) return [this.#firstOffer(topic, partition)];
-    if (leased.mode !== mode && leased.heldUntilMs(now) > now.monotonicMs) return "conflict";
-    return leased.offers(mode, now);
+  /** The number of leases that workers hold. */
+  heldLeases(now: Now): number {
+    let count = 0;
+    for (const leased of this.all()) count += leased.heldLeases(now);
+    return count;
   }
 
-  /** The next time that a lease on these topics expires or becomes available, on the monotonic clock, or Infinity. */
-  nextChangeMs(topics: readonly string[], now: Now): number {
+  /** The number of unfinished records that have been read and that no worker holds. */
+  waitingRecords(now: Now): number {
+    let count = 0;
+    for (const leased of this.all()) count += leased.unfinished - leased.counts(now).held;
+    return count;
+  }
+
+  *all(): IterableIterator<LeasedPartition> {
+    for (const partitions of this.#partitions.values()) yield* partitions.values();
+  }
+
+  partitionOf({ topic, partition }: TopicPartition): LeasedPartition | undefined {
+    return this.#partitions.get(topic)?.get(partition);
+  }
+
+  /** The first offset that the group has not read. */
+  nextOffset(target: TopicPartition): Offset {
+    return this.partitionOf(target)?.next ?? this.#committedOffset(target) ?? 0;
+  }
+
+  /** Whether the group has a position in the partition. */
+  hasStarted(target: TopicPartition): boolean {
+    return this.partitionOf(target) !== undefined || this.#committedOffset(target) !== null;
+  }
+
+  /** The dead-letter topics of `sources` that have been redriven or purged. */
+  deadLetterTopics(sources: readonly string[]): string[] {
+    return [...this.#partitions].flatMap(([topic, partitions]) => {
+      const redrive = partitions.get(0)?.redrive;
+      return redrive !== undefined && sources.includes(redrive.source) ? [topic] : [];
+    });
+  }
+
+  /** The next time that a lease expires or becomes available, on the monotonic clock, or Infinity. */
+  nextChangeMs(now: Now): number {
     let next = Infinity;
-    for (const topic of topics) {
-      for (const leased of this.#partitions.get(topic)?.values() ?? []) next = Math.min(next, leased.nextChangeMs(now));
-    }
+    for (const leased of this.all()) next = Math.min(next, leased.nextChangeMs(now));
     return next;
   }
 
+  // -- Settings -------------------------------------------------------------------------------------------------------
+
+  get queue(): StoredQueue | null {
+    return this.#queue;
+  }
+
+  get hasSettings(): boolean {
+    return this.#queue !== null && this.#queue.settings !== null;
+  }
+
+  get chargedTo(): Owner {
+    const { owner = null, chargedTo = null } = this.#queue ?? {};
+    return owner === null ? chargedTo : chargedName(owner);
+  }
+
+  /** Whether a group without settings uses `ordered` mode. */
+  get isOrderedByDefault(): boolean {
+    return this.#queue?.isOrdered ?? [...this.all()].some(({ mode }) => mode === "ordered");
+  }
+
+  /** Changes the stored queue. Like the other changes, this takes effect immediately and is stored by `commit`. */
+  updateQueue(changes: Partial<StoredQueue>): void {
+    const before = this.#queue ?? { settings: null, owner: null, isPaused: false, isOrdered: this.isOrderedByDefault };
+    this.#setQueue({ ...before, ...changes });
+    this.#isQueueChanged = true;
+  }
+
+  /** In a group without settings, the last poll determines the owner and the mode. */
+  notePoll(caller: Identity | null, name: Owner, mode: LeaseMode): void {
+    if (this.hasSettings) return;
+    const owner = caller ?? this.#queue?.owner ?? null;
+    const isOrdered = mode === "ordered";
+    const isSame = this.#queue?.isOrdered === isOrdered && JSON.stringify(this.#queue.owner) === JSON.stringify(owner);
+    const chargedTo = owner === null ? this.#queue?.chargedTo ?? name ?? undefined : undefined;
+    if (!isSame || chargedTo !== this.#queue?.chargedTo) this.updateQueue({ owner, chargedTo, isOrdered });
+  }
+
+  // -- Changing leases ------------------------------------------------------------------------------------------------
+
+  /** Returns a partition on which workers hold leases in a mode other than `mode`. */
+  heldInOtherMode(mode: LeaseMode, now: Now): LeasedPartition | undefined {
+    for (const leased of this.all()) if (leased.mode !== mode && leased.heldLeases(now) > 0) return leased;
+    return undefined;
+  }
+
+  /** Returns what can be acquired from a partition now. */
+  offers(target: TopicPartition, mode: LeaseMode, recordsMax: number, now: Now): Offer[] {
+    return this.partitionOf(target)?.offers(mode, recordsMax, now) ??
+      [{ kind: "new", from: this.nextOffset(target), to: Infinity, recordsMax }];
+  }
+
+  /** Returns the partition for the caller to change. If the group has no position in it, it starts at `start`. */
+  modify(target: IdentifiedPartition, start: Offset = 0): LeasedPartition {
+    this.#topicIds.set(target.topic, target.topicId);
+    const leased = this.#getOrCreate(target, start);
+    this.#changed.add(leased);
+    return leased;
+  }
+
+  /** Commits `start` if the partition has no offset, and rewrites an offset after a tenth of its retention. */
+  keepOffset(target: IdentifiedPartition, start: Offset, now: Now): void {
+    const committed = this.#offsets.get(target.topic, target.partition);
+    const isFresh = committed !== null && committed.offset >= 0 && committed.expireTimestampMs < 0 &&
+      now.wallMs - committed.commitTimestampMs < this.#settings.offsetsRetentionMinutes * 60_000 / 10;
+    if (!isFresh) this.modify(target, start).touch();
+  }
+
+  /** See `LeasedPartition.expireBelow`. */
+  expireBelow(target: IdentifiedPartition, startOffset: Offset, now: Now): number {
+    const floor = this.partitionOf(target)?.floor ?? this.#committedOffset(target) ?? Infinity;
+    return floor < startOffset ? this.modify(target).expireBelow(startOffset, now) : 0;
+  }
+
+  /** See `LeasedPartition.truncate`. */
+  truncate(target: IdentifiedPartition, end: Offset): void {
+    this.modify(target).truncate(end);
+  }
+
   /** Grants leases on the offers. Responds once they are committed, and rolls them back if the append fails. */
-  grant(offers: readonly ReadOffer[], terms: LeaseTerms, requestId: RequestId, now: Now): Granted[] {
-    const leases: { readonly leased: LeasedPartition; readonly lease: Lease }[] = [];
-    const granted = offers.map(({ topic, partition, topicId, offer, read, secret }): Granted => {
-      this.#topicIds.set(topic, topicId);
-      const leased = this.#getOrCreate(topic, partition);
-      const lease = leased.grant(offer, read, { ...terms, secret }, now);
-      this.#changed.add(leased);
-      if (lease === null) return null;
-      leases.push({ leased, lease });
-      const { generation, offsets, attempt } = lease;
-      return { generation, offsets, attempt, expiresMs: now.wallMs + terms.leaseMs };
+  grant(offers: readonly ReadOffer[], terms: Omit<GrantTerms, "secret">, requestId: RequestId, now: Now): Granted[][] {
+    const granted = offers.map((each) => {
+      const leased = this.modify(each);
+      return { leased, leases: leased.grant(each.offer, each.read, { ...terms, secret: each.secret }, now) };
     });
+    const expiresMs = now.wallMs + terms.leaseMs;
+    const result = granted.map(({ leases }) =>
+      leases.map(({ generation, offsets, attempt }) => ({ generation, offsets, attempt, expiresMs }))
+    );
     this.#waiting.push((failure, later) => {
-      if (failure !== null) {
-        for (const { leased, lease } of leases) {
-          leased.rollBack(lease, later);
-          this.#trackChange(leased);
-        }
+      for (const { leased, leases } of failure === null ? [] : granted) {
+        for (const lease of leases) leased.rollBack(lease, later);
+        this.#trackChange(leased);
       }
       this.#effects.reply(requestId, done(failure));
     });
     this.#write(now);
-    return granted;
+    return result;
   }
 
   /** Returns one result per change. The results are valid only if the request then completes without an error. */
   change(changes: readonly LeaseChange[], requestId: RequestId, now: Now): ChangeOutcome[] {
-    const outcomes = changes.map((change) => this.#apply(change, now));
-    this.#waiting.push((failure) => this.#effects.reply(requestId, done(failure)));
-    this.#write(now);
+    const context = { settings: this.#queue?.settings ?? null, deliveries: this.deliveries, now };
+    const outcomes = changes.map((change) => {
+      const leased = change.claim === null ? undefined : this.partitionOf(change.claim);
+      if (leased !== undefined) this.#changed.add(leased);
+      return applyChange(leased, change, context);
+    });
+    this.commit(requestId, now);
     return outcomes;
   }
 
-  /** Removes the offsets below `end` from an exhausted lease, because they were dead-lettered or no longer exist. */
-  markDeadLettered(source: TopicPartition, generation: number, end: number, requestId: RequestId, now: Now): void {
-    const leased = this.#partitions.get(source.topic)?.get(source.partition);
-    if (leased !== undefined) {
-      leased.markDeadLettered(generation, end);
-      this.#changed.add(leased);
-    }
+  /** Responds once all changes so far are durable. */
+  commit(requestId: RequestId, now: Now): void {
     this.#waiting.push((failure) => this.#effects.reply(requestId, done(failure)));
     this.#write(now);
   }
 
-  /** Delays the next attempt to dead-letter an exhausted lease. */
-  postpone({ topic, partition }: TopicPartition, generation: number, untilMs: number): void {
-    this.#partitions.get(topic)?.get(partition)?.postpone(generation, untilMs);
+  /** Like `commit`, but does not wait for changes that are already being written. */
+  commitIfChanged(requestId: RequestId, now: Now): void {
+    const isChanged = this.#isQueueChanged || [...this.#changed].some(({ hasChanges }) => hasChanges);
+    if (isChanged) this.commit(requestId, now);
+    else this.#effects.reply(requestId, done(null));
+  }
+
+  /** Rejects new requests until the pending writes have completed, and then calls `callback`. */
+  whenIdle(callback: (now: Now) => void, now: Now): void {
+    this.#resets += 1;
+    this.#waiting.push((_, later) => {
+      this.#resets -= 1;
+      callback(later);
+    });
+    this.#write(now);
   }
 
   /** Returns at most `describedLeasesMax` leases, sorted by partition. */
   describe(now: Now): LeaseDescription[] {
     const described: LeaseDescription[] = [];
-    for (const leased of this.#all()) {
-      described.push(...leased.describe(now));
-      if (described.length >= LIMITS.describedLeasesMax) break;
+    for (const leased of this.all()) {
+      for (const lease of leased.describe(now)) {
+        if (described.length === LIMITS.describedLeasesMax) break;
+        described.push(lease);
+      }
     }
-    return described.slice(0, LIMITS.describedLeasesMax).sort((left, right) => {
+    return described.sort((left, right) => {
       if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
       return left.partition - right.partition || left.first - right.first;
     });
@@ -191,43 +349,70 @@ export class GroupLeases {
     };
   }
 
-  /** Every partition that has lease state, active or not. */
-  partitions(): TopicPartition[] {
-    return [...this.#all()].map(({ topic, partition }) => ({ topic, partition }));
+  /** Like `reset`, for all partitions and the queue's settings. */
+  resetAll(): LeasesReset {
+    const partitions = this.reset(this.all());
+    if (this.#queue === null) return partitions;
+    return {
+      records: [...partitions.records, { type: "queue", group: this.#groupId, value: null }],
+      settle: (isStored) => {
+        partitions.settle(isStored);
+        if (!isStored) return;
+        this.#setQueue(null);
+        this.#isQueueChanged = false;
+      },
+    };
   }
 
-  restore(record: LeaseRecord, now: Now): void {
-    const leased = this.#getOrCreate(record.topic, record.partition);
+  restore(record: LeaseRecord | QueueRecord, now: Now): void {
+    if (record.type === "queue") return this.#setQueue(record.value);
+    const leased = this.#getOrCreate(record, 0);
     if (record.type === "lease") leased.restoreLease(record.generation, record.value, now);
     else if (record.value === null) this.#drop(leased);
     else leased.restore(record.value);
   }
 
+  /** Returns the group's part of the node-wide limits. Called when this node stops coordinating it. */
+  unload(): void {
+    for (const leased of [...this.all()]) this.#drop(leased);
+    this.#setQueue(null);
+  }
+
   assertInvariants(): void {
-    for (const leased of this.#all()) leased.assertInvariants();
+    for (const leased of this.all()) leased.assertInvariants();
   }
 
   // -- Internals ----------------------------------------------------------------------------------------------------
 
-  *#all(): IterableIterator<LeasedPartition> {
-    for (const partitions of this.#partitions.values()) yield* partitions.values();
+  /** Moves the group's charges to the new owner. */
+  #setQueue(queue: StoredQueue | null): void {
+    const charge = (sign: 1 | -1): void => {
+      this.#shares.leasedRecords.add(this.chargedTo, sign * this.#charge);
+      if (this.hasSettings) this.#shares.settings.add(this.chargedTo, sign);
+    };
+    charge(-1);
+    this.#queue = queue;
+    charge(1);
   }
 
-  #firstOffer(topic: string, partition: PartitionId): Offer {
-    return { kind: "new", from: this.#startOffset(topic, partition), recordsMax: LIMITS.leasedPartitionRecordsMax };
-  }
+  readonly #onCharge = (records: number): void => {
+    this.#charge += records;
+    this.#shares.leasedRecords.add(this.chargedTo, records);
+  };
 
   /** A negative committed offset counts as none. */
-  #startOffset(topic: string, partition: PartitionId): number {
-    return Math.max(0, this.#offsets.get(topic, partition)?.offset ?? 0);
+  #committedOffset({ topic, partition }: TopicPartition): Offset | null {
+    const offset = this.#offsets.get(topic, partition)?.offset ?? -1;
+    return offset < 0 ? null : offset;
   }
 
-  #getOrCreate(topic: string, partition: PartitionId): LeasedPartition {
+  #getOrCreate(target: TopicPartition, start: Offset): LeasedPartition {
+    const { topic, partition } = target;
     let partitions = this.#partitions.get(topic);
     if (partitions === undefined) this.#partitions.set(topic, partitions = new Map());
     let leased = partitions.get(partition);
     if (leased === undefined) {
-      leased = new LeasedPartition(topic, partition, this.#startOffset(topic, partition), this.#totals);
+      leased = new LeasedPartition(topic, partition, this.#committedOffset(target) ?? start, this.#onCharge);
       partitions.set(partition, leased);
     }
     return leased;
@@ -244,27 +429,6 @@ export class GroupLeases {
     this.#topicIds.delete(leased.topic);
   }
 
-  #apply(change: LeaseChange, now: Now): ChangeOutcome {
-    const { claim } = change;
-    const leased = claim === null ? undefined : this.#partitions.get(claim.topic)?.get(claim.partition);
-    if (change.kind === "ack" && leased?.isFinished(claim!)) return { error: null };
-    const lease = leased?.claimed(claim!, now) ?? null;
-    if (leased === undefined || lease === null) return { error: "lease_fenced" };
-    this.#changed.add(leased);
-    if (change.kind === "extend") {
-      leased.extend(lease, change.ms, now);
-      return { error: null, expiresMs: now.wallMs + change.ms };
-    }
-    const listed = change.offsets === undefined ? null : new Set(change.offsets);
-    if (change.kind === "nack") {
-      leased.release(lease, (offset) => listed?.has(offset) ?? true, change, now);
-      return { error: null };
-    }
-    const upTo = change.upTo ?? (listed === null ? Infinity : -1);
-    leased.acknowledge(lease, (offset) => offset <= upTo || listed?.has(offset) === true);
-    return { error: null };
-  }
-
   #trackChange(leased: LeasedPartition): void {
     const isCurrent = this.#partitions.get(leased.topic)?.get(leased.partition) === leased;
     if (isCurrent && leased.hasChanges) this.#changed.add(leased);
@@ -272,7 +436,9 @@ export class GroupLeases {
 
   #write(now: Now): void {
     if (this.#round !== null || this.#waiting.length === 0) return;
-    this.#round = { remaining: [...this.#changed].filter(({ hasChanges }) => hasChanges), waiting: this.#waiting };
+    const remaining = [...this.#changed].filter(({ hasChanges }) => hasChanges);
+    this.#round = { remaining, waiting: this.#waiting, hasQueue: this.#isQueueChanged };
+    this.#isQueueChanged = false;
     this.#changed.clear();
     this.#waiting = [];
     this.#writeNext(this.#round, now);
@@ -285,10 +451,17 @@ export class GroupLeases {
     const records: GroupRecord[] = [];
     while (round.remaining.length > 0 && records.length < LIMITS.leaseWriteRecordsMax) {
       const leased = round.remaining.pop()!;
+      // The topic was deleted during an earlier write of this round.
+      if (this.partitionOf(leased) !== leased) continue;
       const changes = leased.drainChanges(this.#groupId, now);
       included.push({ leased, changed: changes.changed });
       commits.push(this.#offsetToCommit(leased, now));
-      records.push(...changes.records);
+      for (const record of changes.records) records.push(record);
+    }
+    const hadQueue = round.hasQueue;
+    if (hadQueue && round.remaining.length === 0) {
+      records.push({ type: "queue", group: this.#groupId, value: this.#queue });
+      round.hasQueue = false;
     }
     if (records.length === 0) return this.#endRound(round, null, now);
     for (const { topic, partition, committed } of commits) {
@@ -298,6 +471,7 @@ export class GroupLeases {
     this.#effects.append(records, (failure, later) => {
       this.#offsets.completeCommit(commits, failure === null);
       if (failure === null) return this.#writeNext(round, later);
+      this.#isQueueChanged ||= hadQueue;
       for (const { leased, changed } of included) leased.requeueChanges(changed);
       for (const leased of [...round.remaining, ...included.map((each) => each.leased)]) this.#trackChange(leased);
       this.#endRound(round, failure, later);

@@ -29,13 +29,13 @@ export function decodeLeaseRecord(
   key: Uint8Array,
   value: Uint8Array | null,
 ): LeaseRecord | { readonly invalidReason: string } {
-  const keyParts = parse(key);
+  const keyParts = parseJson(key);
   if (!Array.isArray(keyParts)) return { invalidReason: "The lease key is not a JSON array" };
   const [group, topic, partition, generation] = keyParts as unknown[];
   if (typeof group !== "string" || typeof topic !== "string" || !isCount(partition)) {
     return { invalidReason: "The lease key has an invalid group, topic or partition" };
   }
-  const content = value === null ? null : parse(value);
+  const content = value === null ? null : parseJson(value);
   if (value !== null && (typeof content !== "object" || content === null)) {
     return { invalidReason: "The lease value is not a JSON object" };
   }
@@ -52,19 +52,32 @@ export function decodeLeaseRecord(
 }
 
 function leasedPartitionOf(fields: Record<string, unknown>): StoredLeasedPartition | undefined {
-  const { mode, generation, next, finished = [] } = fields;
+  const { mode, generation, next, finished = [], expired, redrive } = fields;
   if (!Array.isArray(finished) || finished.some((name) => typeof name !== "string")) return undefined;
-  if ((mode !== "ordered" && mode !== "share") || !isCount(generation) || !isCount(next)) return undefined;
-  return { mode, generation, next, finished };
+  if (mode !== "ordered" && mode !== "share" && mode !== "key") return undefined;
+  if (!isCount(generation) || !isCount(next) || (expired !== undefined && !isCount(expired))) return undefined;
+  const state: StoredLeasedPartition = {
+    mode,
+    generation,
+    next,
+    finished,
+    ...(expired === undefined ? {} : { expired }),
+  };
+  if (redrive === undefined) return state;
+  const { source, end } = (redrive ?? {}) as Record<string, unknown>;
+  return typeof source === "string" && isCount(end) ? { ...state, redrive: { source, end } } : undefined;
 }
 
 function leaseOf(fields: Record<string, unknown>): StoredLease | undefined {
-  const { attempt, attemptsMax, secret, isLive, untilMs, lengthMs } = fields;
+  const { attempt, attemptsMax, secret, isLive, untilMs, lengthMs, keyHash, reason } = fields;
   const offsets = decodeRuns(fields["offsets"]);
   if (offsets === null || !isCount(attempt) || !isCount(untilMs) || !isCount(lengthMs)) return undefined;
   if (attemptsMax !== null && !isCount(attemptsMax)) return undefined;
   if (typeof secret !== "string" || typeof isLive !== "boolean") return undefined;
-  return { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs };
+  if (keyHash !== undefined && !isCount(keyHash)) return undefined;
+  if (reason !== undefined && typeof reason !== "string") return undefined;
+  const optional = { ...(keyHash === undefined ? {} : { keyHash }), ...(reason === undefined ? {} : { reason }) };
+  return { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, ...optional };
 }
 
 /** Encodes `[7, 8, 9, 12]` as `[[7, 3], [12, 1]]`. */
@@ -92,7 +105,7 @@ function decodeRuns(runs: unknown): Offset[] | null {
   return offsets.length === 0 ? null : offsets;
 }
 
-function parse(bytes: Uint8Array): unknown {
+export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(decodeUtf8(bytes) ?? "");
   } catch {
@@ -100,6 +113,6 @@ function parse(bytes: Uint8Array): unknown {
   }
 }
 
-function isCount(value: unknown): value is number {
+export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }

@@ -20,11 +20,29 @@ export interface RangeLimits {
   /** Exclusive. */
   readonly to: Offset;
   /** Defaults to all records. */
-  readonly isWanted?: (offset: Offset) => boolean;
+  readonly isWanted?: (record: StoredRecord) => boolean;
   readonly recordsMax: number;
   readonly bytesMax: number;
   /** Return the first record even if it exceeds the limits. */
   readonly minOneRecord: boolean;
+}
+
+const FIRST_READ_BYTES = 64 * 1024;
+
+/** Returns a view of the log that serves a read from the batches of the previous one if they contain its offset. */
+export function withReadCache(log: ReadableLog): ReadableLog {
+  let cached: readonly RecordBatch[] = [];
+  const { topic, partition, visibleHighWatermark, failure } = log;
+  return {
+    ...{ topic, partition, visibleHighWatermark, failure },
+    get startOffset() {
+      return log.startOffset;
+    },
+    read: async (from, maxBytes) => {
+      const at = cached.findIndex(({ baseOffset, endOffset }) => baseOffset <= from && from < endOffset);
+      return at >= 0 ? cached.slice(at) : cached = await log.read(from, maxBytes);
+    },
+  };
 }
 
 export async function readRange(log: ReadableLog, compression: Compression, limits: RangeLimits): Promise<RecordRange> {
@@ -32,13 +50,14 @@ export async function readRange(log: ReadableLog, compression: Compression, limi
   const records: StoredRecord[] = [];
   let bytes = 0;
   let nextOffset = Math.max(limits.from, log.startOffset);
-  while (nextOffset < to) {
-    const batches = await log.read(nextOffset, Math.max(1, bytesMax - bytes));
+  // Most polls want a few small records, so the reads start small.
+  for (let readBytes = FIRST_READ_BYTES; nextOffset < to; readBytes *= 4) {
+    const batches = await log.read(nextOffset, Math.max(1, Math.min(readBytes, bytesMax - bytes)));
     // Compaction has removed the rest of the range.
     if (batches.length === 0) return { records, end: to };
     for (const batch of batches) {
       for (const record of await recordsOf(log, compression, batch, nextOffset, to)) {
-        if (!isWanted(record.offset)) continue;
+        if (!isWanted(record)) continue;
         const size = contentBytes(record);
         const isFull = records.length >= recordsMax || bytes + size > bytesMax;
         if (isFull && !(records.length === 0 && minOneRecord)) return { records, end: record.offset };
@@ -72,7 +91,7 @@ async function recordsOf(
   throw new SentinelError("corrupt_batch", `${where}, batch at offset ${batch.baseOffset}: ${records.error}`);
 }
 
-function contentBytes({ key, value, headers }: StoredRecord): number {
+export function contentBytes({ key, value, headers }: StoredRecord): number {
   let bytes = (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
   return bytes;

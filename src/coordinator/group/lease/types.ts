@@ -1,11 +1,10 @@
 /** Lease types: in-memory state, stored records and requests. */
+import type { ErrorCode } from "../../../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../../../base/ids.ts";
+import type { StoredQueue } from "./queue_settings.ts";
 
-/**
- * `ordered`: a partition has at most one active lease, and released records are redelivered first. `share`: many
- * workers hold separate leases on one partition.
- */
-export type LeaseMode = "ordered" | "share";
+/** The stored name of an `Ordering`: `ordered` is `partition`, and `share` is `none`. */
+export type LeaseMode = "ordered" | "share" | "key";
 
 /** Records of one partition that a worker holds, or held without acknowledging them. */
 export interface StoredLease {
@@ -26,6 +25,16 @@ export interface StoredLease {
    * The duration from which `untilMs` was computed. Caps the remaining time after a restart, in case the clock changed.
    */
   readonly lengthMs: number;
+  /** In `key` mode: the CRC-32C of the records' key. Absent for a null key. */
+  readonly keyHash?: number | undefined;
+  /** Why the last attempt failed. Stored only for records that are about to be dead-lettered. */
+  readonly reason?: string | undefined;
+}
+
+/** Marks a partition as the dead-letter topic of `source`. The group leases only the records below `end` from it. */
+export interface Redrive {
+  readonly source: string;
+  readonly end: Offset;
 }
 
 /** The state shared by a group's leases on one partition. */
@@ -37,6 +46,9 @@ export interface StoredLeasedPartition {
   readonly next: Offset;
   /** `generation:secret` of the most recent fully acknowledged leases, oldest first. */
   readonly finished: readonly string[];
+  /** The number of unfinished offsets that were deleted from the log. */
+  readonly expired?: number;
+  readonly redrive?: Redrive;
 }
 
 interface LeaseRecordKey {
@@ -49,6 +61,12 @@ interface LeaseRecordKey {
 export type LeaseRecord =
   | LeaseRecordKey & { readonly type: "leased partition"; readonly value: StoredLeasedPartition | null }
   | LeaseRecordKey & { readonly type: "lease"; readonly generation: number; readonly value: StoredLease | null };
+
+export interface QueueRecord {
+  readonly type: "queue";
+  readonly group: string;
+  readonly value: StoredQueue | null;
+}
 
 export interface LeaseTerms {
   readonly mode: LeaseMode;
@@ -77,11 +95,26 @@ export type LeaseChange =
     readonly kind: "nack";
     readonly claim: LeaseClaim | null;
     readonly offsets?: readonly Offset[] | undefined;
-    readonly delayMs: number;
+    /** Defaults to the group's backoff. */
+    readonly delayMs?: number | undefined;
     /** Dead-letter the records regardless of their attempt count. */
-    readonly isDead: boolean;
+    readonly isDead?: boolean | undefined;
+    /** Stored with the dead letter if this was the last attempt. */
+    readonly reason?: string | undefined;
   }
-  | { readonly kind: "extend"; readonly claim: LeaseClaim | null; readonly ms: number };
+  /** Returns the records immediately, without counting the attempt. */
+  | { readonly kind: "release"; readonly claim: LeaseClaim | null; readonly offsets?: readonly Offset[] | undefined }
+  /** `ms` defaults to the group's visibility timeout or, without settings, to the lease's previous duration. */
+  | { readonly kind: "extend"; readonly claim: LeaseClaim | null; readonly ms?: number | undefined };
+
+export interface ChangeOutcome {
+  /** `lease_fenced` if the lease, or one of the listed offsets, has been given to another worker or dead-lettered. */
+  readonly error: ErrorCode | null;
+  /** The new expiry time of an extended lease. */
+  readonly expiresMs?: number;
+  /** Set if an acknowledged record was already finished. */
+  readonly isDuplicate?: true;
+}
 
 export interface LeaseDescription {
   readonly topic: string;
@@ -93,8 +126,7 @@ export interface LeaseDescription {
   readonly records: number;
   readonly attempt: number;
   /**
-   * `leased`: held until `untilMs`. `returned`: available from `untilMs` on. `dead`: to be dead-lettered by the next
-   * acquire.
+   * `leased`: held until `untilMs`. `returned`: available from `untilMs` on. `dead`: about to be dead-lettered.
    */
   readonly state: "leased" | "returned" | "dead";
   readonly untilMs: TimestampMs;

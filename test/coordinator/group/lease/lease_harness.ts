@@ -1,8 +1,13 @@
 /** Drives lease workers on one partition, using the group state machine and a fake log that has only offsets. */
 import type { ErrorCode } from "../../../../src/base/errors.ts";
-import type { ChangeOutcome, Granted, ReadOffer } from "../../../../src/coordinator/group/lease/group_leases.ts";
+import type { Granted, ReadOffer } from "../../../../src/coordinator/group/lease/group_leases.ts";
 import type { Offer } from "../../../../src/coordinator/group/lease/leased_partition.ts";
-import type { LeaseChange, LeaseClaim, LeaseTerms } from "../../../../src/coordinator/group/lease/types.ts";
+import type {
+  ChangeOutcome,
+  LeaseChange,
+  LeaseClaim,
+  LeaseTerms,
+} from "../../../../src/coordinator/group/lease/types.ts";
 import { GroupHarness } from "../group_harness.ts";
 
 export const PARTITION = { topic: "t", partition: 0 };
@@ -34,19 +39,23 @@ export class LeaseHarness {
     const { group, now } = this.groups;
     const rejection = group.validateLeaseRequest();
     if (rejection !== null) return onResult(rejection);
-    const offers = this.#offers(terms);
-    if (offers === "conflict") return onResult("inconsistent_group_protocol");
-    const read = this.#read(offers, recordsMax);
+    if (group.leases.heldInOtherMode(terms.mode, now) !== undefined) return onResult("inconsistent_group_protocol");
+    this.#moveDeadLetters();
+    const read = this.#read(group.leases.offers(PARTITION, terms.mode, recordsMax, now), recordsMax);
     if (read.length === 0) return onResult([]);
-    let granted: readonly Granted[] = [];
+    let granted: readonly Granted[][] = [];
     const requestId = this.groups.submit((each) => granted = group.leases.grant(read, terms, each, now));
     this.#callbacks.set(requestId, (error) => {
       if (error !== null) return onResult(error);
-      onResult(granted.flatMap((lease, at) => {
-        if (lease === null) return [];
-        const { generation, offsets, attempt } = lease;
-        return [{ claim: { ...PARTITION, generation, secret: read[at]!.secret }, offsets, attempt }];
-      }));
+      onResult(
+        granted.flatMap((leases, at) =>
+          leases.map(({ generation, offsets, attempt }) => ({
+            claim: { ...PARTITION, generation, secret: read[at]!.secret },
+            offsets,
+            attempt,
+          }))
+        ),
+      );
     });
   }
 
@@ -66,16 +75,12 @@ export class LeaseHarness {
     this.groups.restart();
   }
 
-  #offers(terms: LeaseTerms): readonly Offer[] | "conflict" {
-    while (true) {
-      const { group, now } = this.groups;
-      const offers = group.leases.offers(PARTITION.topic, PARTITION.partition, terms.mode, now);
-      const dead = offers === "conflict" ? undefined : offers.find(({ kind }) => kind === "dead");
-      if (dead?.kind !== "dead") return offers;
-      this.dead.push(...dead.offsets);
-      this.groups.submit((requestId) =>
-        group.leases.markDeadLettered(PARTITION, dead.generation, dead.offsets.at(-1)! + 1, requestId, now)
-      );
+  #moveDeadLetters(): void {
+    const { group: { leases }, now } = this.groups;
+    for (const lease of leases.partitionOf(PARTITION)?.lowest("dead", Infinity, now) ?? []) {
+      this.dead.push(...lease.offsets);
+      leases.modify({ ...PARTITION, topicId: "t" }).markDeadLettered(lease, Infinity);
+      this.groups.submit((requestId) => leases.commit(requestId, now));
     }
   }
 

@@ -9,7 +9,16 @@ const STEPS = 400;
 
 for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
   test(`leases in ${mode} mode under random workers: no record is lost, shared, or redelivered after its ack`, () => {
-    const seen = { acquired: 0, redelivered: 0, acknowledged: 0, fenced: 0, failedAppends: 0, restarts: 0, dead: 0 };
+    const seen = {
+      acquired: 0,
+      redelivered: 0,
+      acknowledged: 0,
+      fenced: 0,
+      late: 0,
+      failedAppends: 0,
+      restarts: 0,
+      dead: 0,
+    };
     for (let seed = 1; seed <= RUNS; seed++) {
       const workers = new RandomWorkers(seed, mode);
       try {

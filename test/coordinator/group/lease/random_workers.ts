@@ -21,15 +21,24 @@ export class RandomWorkers {
   readonly #random: SeededRandom;
   readonly #terms: LeaseTerms;
   #held: Held[] = [];
-  /** Expired leases, whose acknowledgements must be rejected. */
-  readonly #expired: WorkerLease[] = [];
-  /** The generations that were fully acknowledged in time. Their workers may repeat the acknowledgement. */
-  readonly #finished = new Set<number>();
+  /** Expired leases. Their acknowledgements must be rejected once any of their records has been leased again. */
+  readonly #expired: Held[] = [];
+  /** The newest generation in which each record was delivered. */
+  readonly #newest = new Map<number, number>();
   readonly #acknowledged = new Set<number>();
   readonly #delivered = new Set<number>();
   readonly #generations = new Set<number>();
   #committedOffset = 0;
-  readonly seen = { acquired: 0, redelivered: 0, acknowledged: 0, fenced: 0, failedAppends: 0, restarts: 0, dead: 0 };
+  readonly seen = {
+    acquired: 0,
+    redelivered: 0,
+    acknowledged: 0,
+    fenced: 0,
+    late: 0,
+    failedAppends: 0,
+    restarts: 0,
+    dead: 0,
+  };
 
   constructor(seed: number, mode: LeaseMode) {
     this.#random = new SeededRandom(seed);
@@ -82,6 +91,7 @@ export class RandomWorkers {
     for (const offset of lease.offsets) {
       assert.ok(!this.#acknowledged.has(offset), `record ${offset} was redelivered after its acknowledgement`);
       this.#delivered.add(offset);
+      this.#newest.set(offset, generation);
     }
     this.seen.acquired += 1;
     if (lease.attempt > 1) this.seen.redelivered += 1;
@@ -100,7 +110,6 @@ export class RandomWorkers {
     const offsets = isAll ? remaining : remaining.filter(() => this.#random.below(2) === 0);
     if (offsets.length === 0) return;
     const named = isAll ? undefined : offsets;
-    if (isAck && offsets.length === remaining.length) this.#finished.add(claim.generation);
     held.isInFlight = true;
     const change = isAck
       ? { kind: "ack" as const, claim, offsets: named }
@@ -124,13 +133,23 @@ export class RandomWorkers {
 
   /** Acknowledges with an expired or forged lease. */
   #zombie(): void {
+    // Sometimes a worker is just too late, so that its records have not been leased again.
+    if (this.#random.below(3) === 0) this.#harness.groups.advance(LEASE_MS);
+    this.#expireLeases();
     if (this.#expired.length === 0) return;
-    const { claim } = this.#random.pick(this.#expired);
-    const isForged = this.#random.below(2) === 0 || this.#finished.has(claim.generation);
+    const lease = this.#random.pick(this.#random.below(2) === 0 ? this.#expired : this.#expired.slice(-2));
+    const { claim } = lease;
+    const isForged = this.#random.below(3) === 0;
     const presented = isForged ? { ...claim, generation: claim.generation + 1 } : claim;
-    this.#harness.change({ kind: "ack", claim: presented }, ({ error }) => {
-      assert.notEqual(error, null, `a stale claim on lease ${claim.generation} was accepted`);
-      this.seen.fenced += 1;
+    this.#harness.change({ kind: "ack", claim: presented }, ({ error, isDuplicate }) => {
+      if (error !== null) return void (this.seen.fenced += 1);
+      assert.ok(!isForged, `a forged claim on lease ${claim.generation} was accepted`);
+      for (const offset of lease.remaining) {
+        const isTaken = this.#newest.get(offset) !== claim.generation || this.#harness.dead.includes(offset);
+        assert.ok(!isTaken, `a stale claim on lease ${claim.generation} was accepted`);
+        this.#acknowledged.add(offset);
+      }
+      if (isDuplicate !== true) this.seen.late += 1;
     });
     this.#drainEffects();
   }
