@@ -23,6 +23,8 @@ export const CLUSTER_PROBES = [
   "a group offset was fetched from another coordinator",
   "a group member committed",
   "a request with an idempotency key succeeded",
+  "a duplicate was acknowledged",
+  "a request had an outdated partition count",
   "a reassignment started",
   "two nodes had equal metadata",
   "the status was safe",

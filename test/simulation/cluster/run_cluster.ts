@@ -5,6 +5,7 @@ import { ClusterActor } from "./cluster_actor.ts";
 import { finishCluster } from "./cluster_final_checks.ts";
 import { CLUSTER_CORRUPTION, CLUSTER_FAULTS, GRAY_FAULTS } from "./cluster_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import { DedupCallers } from "./dedup_callers.ts";
 import { GroupCommitter } from "./group_committer.ts";
 import { GroupMembers } from "./group_members.ts";
 import { produceWithIdempotencyKeys } from "./idempotency_key_caller.ts";
@@ -33,7 +34,13 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
     world.spawn(() => users.administer());
     for (const host of world.hosts) world.spawn(() => users.writeThrough(host));
   }
+  const dedup = world.configuration.hasDedupCallers ? new DedupCallers(world) : null;
+  if (dedup !== null) {
+    for (const name of ["caller0", "caller1", "caller2"]) world.spawn(() => dedup.call(name));
+    world.spawn(() => dedup.addPartitions());
+  }
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
+  await dedup?.finish();
   if (world.configuration.hasPermanentFailure) await survivePermanentFailure(world, admin, committers);
 }

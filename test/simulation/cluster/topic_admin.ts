@@ -5,6 +5,7 @@ import { GROUP_PARTITIONS, GROUP_TOPIC } from "../group_model.ts";
 import { Violation } from "../observation.ts";
 import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import { DEDUP_TOPIC } from "./dedup_callers.ts";
 import { TopicHistory } from "./history.ts";
 import { failureOf } from "./sequenced_producer.ts";
 
@@ -32,6 +33,7 @@ export class TopicAdmin {
     const { world } = this.#client;
     const { topics, groups, groupMembers } = world.configuration;
     if (groupMembers > 0) await this.#create(GROUP_TOPIC, GROUP_PARTITIONS);
+    if (world.configuration.hasDedupCallers) await this.#create(DEDUP_TOPIC, 1);
     if (groups > 0) await this.#create("positions", 1);
     for (let at = 0; at < topics; at++) await this.#add(this.#newName());
   }
