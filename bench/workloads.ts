@@ -29,7 +29,7 @@ import { natsCluster } from "./workloads/nats_cluster.ts";
 import { overloadBurst, overloadReaders } from "./workloads/overload.ts";
 import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
-import { smallHttp, smallProduce } from "./workloads/small_requests.ts";
+import { keyedHttp, smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
 import { startUp } from "./workloads/startup.ts";
 import { tls } from "./workloads/tls.ts";
@@ -66,6 +66,7 @@ export const WORKLOADS: readonly Workload[] = [
   httpConsume,
   smallProduce,
   smallHttp,
+  keyedHttp,
   tls,
   overloadReaders,
   overloadBurst,

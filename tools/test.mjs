@@ -170,6 +170,7 @@ const SIMULATION_SEEDS = {
   "replicas-shrink": [3, 500],
   "cluster": [12, 1000],
   "cluster-access": [4, 300],
+  "cluster-dedup": [2, 500],
   "cluster-members": [1, 500],
   "cluster-replacements": [1, 500],
   "cluster-observers": [1, 200],

@@ -6,7 +6,10 @@
  * Each connection keeps IN_FLIGHT copies of the request in flight. MARK is a sequence of at most 8 bytes that occurs
  * exactly once in a successful response and never in an error response. Prints the number of responses and the elapsed
  * milliseconds.
+ *
+ * If the request contains twenty # characters, they are replaced with a number that is different in every request.
  */
+#define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -29,6 +32,15 @@ static double now_ms(void) {
   return now.tv_sec * 1e3 + now.tv_nsec / 1e6;
 }
 
+static void make_unique(unsigned char *requests, int size, int count, long number_at) {
+  static unsigned long next = 0;
+  char digits[32];
+  for (int at = 0; at < count && number_at >= 0; at++) {
+    snprintf(digits, sizeof digits, "%08d%012lu", getpid(), next++);
+    memcpy(requests + at * size + number_at, digits, 20);
+  }
+}
+
 int main(int count, char **args) {
   require(count == 7, "Usage: repeat_request PORT CONNECTIONS IN_FLIGHT MILLISECONDS REQUEST_HEX MARK_HEX");
   int connections = atoi(args[2]), in_flight = atoi(args[3]), size = strlen(args[5]) / 2, on = 1;
@@ -36,6 +48,8 @@ int main(int count, char **args) {
   uint64_t last_bytes[connections];
   unsigned char requests[size * in_flight], received[65536];
   for (int at = 0; at < size * in_flight; at++) sscanf(args[5] + 2 * (at % size), "%2hhx", &requests[at]);
+  unsigned char *placeholder = memmem(requests, size, "####################", 20);
+  long number_at = placeholder == NULL ? -1 : placeholder - requests;
 
   struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(atoi(args[1]))};
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -45,6 +59,7 @@ int main(int count, char **args) {
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     require(connect(fd, (struct sockaddr *)&address, sizeof address) == 0, "Cannot connect to the server");
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    make_unique(requests, size, in_flight, number_at);
     require(write(fd, requests, size * in_flight) == size * in_flight, "A write failed");
     sockets[at] = (struct pollfd){.fd = fd, .events = POLLIN};
     last_bytes[at] = 0;
@@ -65,6 +80,7 @@ int main(int count, char **args) {
       require(responses <= in_flight, "MARK occurs more than once in a response");
       completed += responses;
       if (!is_running || responses == 0) continue;
+      make_unique(requests, size, responses, number_at);
       require(write(sockets[at].fd, requests, size * responses) == size * responses, "A write failed");
       sent += responses;
     }

@@ -2,6 +2,7 @@
  * `small-produce` and `small-http`: one record per request with fsync and 50 requests in flight. The baseline is Redis
  * Streams with `appendfsync always`, which gives the same durability. One small C program generates the load for both.
  * The `floor` measurements use a minimal server on the same runtime that only stores requests and responds.
+ * `keyed-http` compares requests that have an idempotency key or a `dedupId` with those of `small-http`.
  *
  * Requires `cc` and `redis-server`. The smoke run needs neither and sends one request to Sentinel.
  */
@@ -81,6 +82,53 @@ export const smallHttp: Workload = workloadOf({
   },
 });
 
+/** The load generator replaces this with a new number in every request. */
+const UNIQUE = "#".repeat(20);
+
+export const keyedHttp: Workload = {
+  name: "keyed-http",
+  summary: "one 100 B record per HTTP request with fsync and a new id, compared with the same request without an id",
+  async run({ platform, directory, isSmoke }) {
+    const broker = await startServerProcess("broker", { dataPath: `${directory}/data` });
+    try {
+      const port = broker.addresses.httpPort!;
+      const loaded: Loaded[] = [];
+      for (
+        const [headers, fields] of [[{}, {}], [{ "idempotency-key": `"${UNIQUE}";retry` }, {}], [{}, {
+          dedupId: UNIQUE,
+        }]]
+      ) {
+        const body = Buffer.from(JSON.stringify({ records: [{ value: VALUE, ...fields }] }));
+        const path = `/v1/topics/bench${loaded.length}/records`;
+        const request = httpRequest("POST", path, { "content-type": "application/json", ...headers }, body);
+        await sendHttpRequest(platform.network, port, request);
+        loaded.push({ port, request, mark: Buffer.from("/1.1 200"), processId: broker.processId });
+      }
+      if (isSmoke) return [];
+      const program = await compileLoadGenerator(directory);
+      const rounds = await measureInterleaved(ROUNDS, loaded.map((each) => () => load(program, each, IN_FLIGHT)));
+      const named = { workload: "keyed-http", beside: "Sentinel, without an id" };
+      return ["key", "dedup_id"].flatMap((kind, at) => {
+        const compare = (key: "perSecond" | "serverUs") =>
+          comparisonOf(rounds[0]!.map((round) => round[key]), rounds[at + 1]!.map((round) => round[key]));
+        const target = { of: "ratio", atLeast: 0.7 } as const;
+        return [
+          withBaseline({ ...named, figure: `${kind}_requests_per_s`, unit: "1/s", target }, compare("perSecond")),
+          withBaseline({ ...named, figure: `${kind}_server_us`, unit: "us" }, compare("serverUs")),
+        ];
+      });
+    } finally {
+      await broker.stop();
+    }
+  },
+};
+
+async function compileLoadGenerator(directory: string): Promise<string> {
+  const program = `${directory}/repeat_request`;
+  await outputOf("cc", ["-O2", "-o", program, `${ROOT}bench/peers/repeat_request.c`]);
+  return program;
+}
+
 function workloadOf(protocol: Protocol): Workload {
   return {
     name: protocol.name,
@@ -98,8 +146,7 @@ function workloadOf(protocol: Protocol): Workload {
 }
 
 async function compareWithRedis({ directory }: BenchContext, protocol: Protocol, ours: Loaded): Promise<Measurement[]> {
-  const program = `${directory}/repeat_request`;
-  await outputOf("cc", ["-O2", "-o", program, `${ROOT}bench/peers/repeat_request.c`]);
+  const program = await compileLoadGenerator(directory);
   await using redis = await startRedis(directory);
   await using floor = await startFloor(directory, protocol, ours);
   const measurements: Measurement[] = [];

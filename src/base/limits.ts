@@ -586,6 +586,8 @@ export const LIMITS = {
   dedupBufferBytesMax: 8 * KIB,
   /** Delay before a failed deduplication index is reopened, unless a request needs it. */
   dedupRetryMs: 5_000,
+  /** At feature level 0, how often a node asks the others whether their version supports deduplication. */
+  peerSupportProbeMs: 1_000,
   /** How often expired deduplication ids are deleted. */
   dedupExpiryIntervalMs: 60_000,
 

@@ -1,4 +1,4 @@
-import type { Feature } from "../base/feature_level.ts";
+import { type Feature, FEATURES } from "../base/feature_level.ts";
 import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -41,10 +41,12 @@ import type { BrokerApi } from "./broker_api.ts";
 import { type CallerDispatcher, Dispatcher, Router, rpcMethods } from "./dispatcher.ts";
 import { ControllerClient } from "./forwarding/controller_client.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
+import { PeerSupport } from "./forwarding/peer_support.ts";
 import { Relay } from "./forwarding/relay.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { GROUP_OPERATIONS } from "./operations/groups.ts";
+import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { RECORD_OPERATIONS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
@@ -73,6 +75,8 @@ export class BrokerNode {
   readonly buffers: BufferPool;
   readonly produceService: ProduceService;
   readonly dedup: DedupService;
+  /** Null on a standalone broker. */
+  dedupSupport: PeerSupport | null = null;
   readonly fetchService: FetchService;
   readonly groups: GroupService;
   readonly scheduler: SchedulerService;
@@ -368,6 +372,7 @@ export class BrokerNode {
   #joinCluster(member: ClusterMember): void {
     this.metadata.onController = () => this.#onControllerChange();
     this.topics.calls = this.controllerClient;
+    this.#trackDedupSupport(member);
     const throttled = new ThrottledReplicas({
       node: this.id,
       topics: this.topics,
@@ -392,6 +397,19 @@ export class BrokerNode {
     this.reassignmentReconciler.start();
     this.nodeController?.start();
     this.#onControllerChange();
+  }
+
+  #trackDedupSupport(member: ClusterMember): void {
+    const support = this.dedupSupport = new PeerSupport({
+      node: this.id,
+      view: member.view,
+      clock: this.platform.clock,
+      isAnnounced: (id) => (member.peers.featureLevelOf(id) ?? 0) >= FEATURES.deduplication,
+      probe: (id) => this.router.call(id, DEDUP_RPCS.probe, [], LIMITS.metadataLagMsMax).result,
+    });
+    member.view.onChange.add(() => {
+      if (!member.isEnabled("deduplication") && !this.isClosing) support.refresh();
+    });
   }
 
   /** If this node is the controller, updates the voters of the metadata log and creates the offsets topic. */

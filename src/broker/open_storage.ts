@@ -93,7 +93,7 @@ export async function openStorage(
     const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator(parts)];
     const controller = new TopicController({ metadata, local, changes, isStandalone: member === null });
     topics = new TopicRegistry({ ...parts, local, changes, controller });
-    if (member !== null) repairFromPeers({ member, store, lsmStore, metadata, local });
+    repairCorruption({ member, store, lsmStore, metadata, local });
     const tables = new MetadataTables({ table, producerIds, security, nodes, brokerConfigs, ...errorHook });
     metadata.validate = (record) => tables.validate(record);
     await metadata.follow((records) => {
@@ -132,17 +132,16 @@ async function openNodeState(
   return state;
 }
 
-/** Connects the components that detect corruption to those that rebuild replicas. */
-function repairFromPeers({ member, store, lsmStore, metadata, local }: {
-  readonly member: ClusterMember;
-  readonly store: PartitionStore;
+/** Connects the components that detect corruption to those that rebuild replicas and indexes. */
+function repairCorruption({ member, store, lsmStore, metadata, local }: {
+  readonly member: ClusterMember | null;
   readonly lsmStore: SharedLsmStore;
+  readonly store: PartitionStore;
   readonly metadata: MetadataLog;
   readonly local: ReplicaReconciler;
 }): void {
-  lsmStore.onCorruption = () => {
-    if (lsmStore.failure === null) local.salvageLsmStore();
-  };
+  lsmStore.onCorruption = () => lsmStore.failure === null ? local.salvageLsmStore() : local.replaceLsmStoreOfIndexes();
+  if (member === null) return;
   member.onRebuild = (group) => {
     if (group === METADATA_GROUP) metadata.rebuild(() => store.rebuildMetadataLog(METADATA_REPLICA_SETTINGS));
     else local.rebuild(group);

@@ -133,7 +133,8 @@ export class PartitionStore {
    */
   async create(key: PartitionKey): Promise<void> {
     if (key.engine === "lsm") {
-      await this.#replaceCorruptLsmStore();
+      // A single broker leaves a corrupt store where it is: no peer has its partitions.
+      if (this.#options.member !== null) await this.replaceCorruptLsmStore();
       return await this.#lsmPartitions.create(key);
     }
     const location = this.#locate(key);
@@ -159,10 +160,10 @@ export class PartitionStore {
     }, (directory) => this.#clearPath(directory));
   }
 
-  /** A single broker leaves a corrupt store where it is: no peer has its partitions. */
-  async #replaceCorruptLsmStore(): Promise<void> {
+  /** Quarantines the LSM store if it could not be opened because it is corrupt. Its next use creates an empty one. */
+  async replaceCorruptLsmStore(): Promise<void> {
     const { lsm, member } = this.#options;
-    if (member !== null && !member.isRecovering) await lsm.replaceIfCorrupt((directory) => this.#clearPath(directory));
+    if (!member?.isRecovering) await lsm.replaceIfCorrupt((directory) => this.#clearPath(directory));
   }
 
   /**
@@ -230,7 +231,7 @@ export class PartitionStore {
     const group = partitionName(key.topicId, key.partition);
     await state.put(group, { ...state.get(group)!, integrity: "corrupt" });
     if (key.engine === "lsm") {
-      await this.#replaceCorruptLsmStore();
+      if (this.#options.member !== null) await this.replaceCorruptLsmStore();
       await this.removeFromLsmStore(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
         // A table that other partitions share is corrupt. The retry comes after the salvage.
         if (isCorruption(thrown)) lsm.onCorruption();

@@ -8,7 +8,7 @@
  * - The store is in `<data>/tree/` and is bound to the data directory's id. It is opened at startup if it exists,
  *   created on first use, and closed after all logs. It runs in sync mode `written`, so a caller that promises
  *   durability must request a sync. Corruption takes only the partitions in the store offline. In a cluster the store
- *   is then replaced, and the lost replicas are rebuilt.
+ *   is then replaced, and the lost replicas are rebuilt. So is a store that holds only indexes, on any node.
  * - A topic's engine is fixed at creation, like its id. The metadata stores it alongside the topic config, so changing
  *   the default does not affect existing topics, and altering it is rejected. Internal topics always use segments.
  * - An LSM partition has no directory. It exists if the store has its state entry; a missing partition is offline, not
@@ -59,7 +59,7 @@ export interface SharedLsmStoreOptions {
 }
 
 export class SharedLsmStore {
-  /** Called when a read, a compaction or the scrubber finds a corrupt table. A cluster node then runs `salvage`. */
+  /** Called when a read, a compaction or the scrubber finds a corrupt table. The node then runs `salvage` if it can. */
   onCorruption: () => void = () => {};
   /** How often the store was replaced. Data read from an earlier generation is stale. */
   generation = 0;

@@ -10,6 +10,7 @@ import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { NonLocalReplica, OfflineReplica } from "../cluster/offline_replica.ts";
+import { METADATA_GROUP } from "../cluster/partition_store.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { isSoleVoter } from "../cluster/vote_store.ts";
 import { isTransient } from "../storage/write_errors.ts";
@@ -166,16 +167,43 @@ export class ReplicaReconciler {
     this.#settleLater(name);
   }
 
-  /** Salvages the open LSM store in the background, unless no peer could replace what it has lost. */
+  /**
+   * Replaces an LSM store that is too corrupt to open, if it held only indexes, which are rebuilt from the logs. A store
+   * with logs is replaced when the first of them is rebuilt from a peer.
+   */
+  replaceLsmStoreOfIndexes(): void {
+    const { store, onError } = this.#options;
+    if (!this.#hasNoLsmReplicas || this.#files.stopped !== null) return;
+    // No topic has this name.
+    this.#topicLocks.enqueue(
+      "",
+      () => store.replaceCorruptLsmStore().catch((thrown: unknown) => onError?.(asSentinelError(thrown))),
+    );
+  }
+
+  /** False as well if a replica belongs to a topic that this node's metadata lacks, because its engine is unknown. */
+  get #hasNoLsmReplicas(): boolean {
+    const { state, table } = this.#options;
+    return this.#isOpen &&
+      state.rows().every(({ group }) =>
+        group === METADATA_GROUP ||
+        table.get(table.nameOf(group.slice(0, group.lastIndexOf("-"))) ?? "")?.engine === "log"
+      ) && this.#lsmTopics.every(({ replicas }) => replicas.every((replica) => replica instanceof NonLocalReplica));
+  }
+
+  /** Salvages the open LSM store in the background, unless neither a peer nor a log could replace what it has lost. */
   salvageLsmStore(): void {
     const { store, clock, onError, node } = this.#options;
-    const hasPeers = this.#lsmTopics.some(({ entry }) =>
-      partitionsOf(entry).some((partition) => {
-        const row = this.#files.rowOf(entry, partition);
-        return row !== null && !isSoleVoter(row, node);
-      })
-    );
-    if (!hasPeers || this.#files.stopped !== null || clock.monotonicMs() < this.#nextSalvageMs) return;
+    const hasPeers = this.#options.member !== null &&
+      this.#lsmTopics.some(({ entry }) =>
+        partitionsOf(entry).some((partition) => {
+          const row = this.#files.rowOf(entry, partition);
+          return row !== null && !isSoleVoter(row, node);
+        })
+      );
+    if (
+      !(hasPeers || this.#hasNoLsmReplicas) || this.#files.stopped !== null || clock.monotonicMs() < this.#nextSalvageMs
+    ) return;
     this.#nextSalvageMs = Infinity;
     const offline = (topic: Topic, partition: PartitionId): Replica =>
       new OfflineReplica(topic.entry.name, partition, new SentinelError("storage_error", SALVAGING));

@@ -259,6 +259,8 @@ export class ProducerStates {
 
   #record(batch: RecordBatch, nowMs: number): void {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence, baseOffset, lastOffset } = batch;
+    // An older version can copy the snapshot's entry into an empty batch.
+    if (producerId === DEDUP_RANGE_PRODUCER) return;
     const known = this.#known.get(producerId);
     const kept = known !== undefined && known.state.epoch === epoch ? known.state.batches : [];
     const added: ProducerBatch = {

@@ -20,10 +20,10 @@ const RPC_NAMES = words(`
   listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
   createSigningKey removeSigningKey
-  appendDeduplicated hasDedupIds
   cancelScheduled listScheduled schedule
   acquireLeases configureQueue listDeadLetters pauseQueue purgeDeadLetters queueStatus redriveDeadLetters
   retainedOffsets updateLeases
+  appendDeduplicated hasDedupIds probeDeduplication
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");

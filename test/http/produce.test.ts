@@ -321,10 +321,10 @@ test("Idempotency-Key is rejected if malformed, and ignored on GET", async () =>
   assert.equal((await call("/v1/topics", { headers: { "idempotency-key": "k" } })).status, 200);
 });
 
-test("Idempotency-Key returns 409 while the first request is in flight, and 422 for a different body", async () => {
+test("Idempotency-Key returns 503 during an upgrade, and 422 for a different body", async () => {
   for (
     const [code, status, retryAfter] of [
-      ["request_in_flight", 409, "1"],
+      ["not_ready", 503, "1"],
       ["idempotency_mismatch", 422, null],
       ["overloaded", 429, "1"],
     ] as const

@@ -75,6 +75,25 @@ test("Idempotency-Key stores a request once, even with other requests in between
   assert.deepEqual((await broker.json("/v1/topics")).topics.map((topic: Json) => topic.name ?? topic), ["orders"]);
 });
 
+test("dedupId keeps the first write on both routes, and reports later ones as duplicates", async () => {
+  await using broker = await startLiveBroker();
+  const results = async (response: Promise<Response>) => (await (await response).json()).results;
+  const [first, duplicate] = [{ partition: 0, offset: 0 }, { partition: 0, offset: 0, duplicate: true }];
+  assert.deepEqual(await results(broker.post(RECORDS, { value: "a", dedupId: "é 1" })), [first]);
+  const again = broker.post(RECORDS, [{ value: "b", dedupId: "é 1" }, { value: "c" }], {
+    "idempotency-key": '"k";retry',
+  });
+  assert.deepEqual(await results(again), [duplicate, { partition: 0, offset: 1 }]);
+  assert.deepEqual(await results(broker.post("/v1/topics/orders/raw?dedupId=%C3%A9%201", "d")), [duplicate]);
+  for (const dedupId of ["", 7, null, "é".repeat(513), "\ud800"]) {
+    assert.equal((await broker.post(RECORDS, { value: "e", dedupId })).status, 422);
+  }
+  assert.equal((await broker.post("/v1/topics/orders/raw?dedupId=", "e")).status, 422);
+  assert.equal((await broker.post(`${RECORDS}?acks=none`, { value: "e", dedupId: "2" })).status, 422);
+  assert.equal((await broker.post(RECORDS, { value: "e", dedupID: "2" })).status, 422);
+  assert.deepEqual((await broker.json(FIRST)).records.map((record: Json) => record.value), ["a", "c"]);
+});
+
 test("POST records does not auto-create the topic if the request fails", async () => {
   await using broker = await startLiveBroker();
   assert.equal((await broker.post(`${RECORDS}?partition=7`, { value: "a" })).status, 404);

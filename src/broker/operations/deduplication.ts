@@ -38,8 +38,16 @@ export const DEDUP_RPCS = {
     idempotent: true,
   }),
 
+  /** An older version can open what deduplication stores, so it starts at level 0 once every node has this RPC. */
+  probe: internalOperation({
+    handle: (_: BrokerNode) => Promise.resolve(),
+    route: "explicit",
+    rpcName: "probeDeduplication",
+    allowsStaleMetadata: true,
+  }),
+
   /**
-   * At feature level 0, the leader of `__idempotency_keys` decides about every idempotency key. Only an older version
+   * While the cluster has older nodes, the leader of `__idempotency_keys` decides about every idempotency key. Only an older version
    * can do that, so this one responds with a retryable error.
    */
   produceAtLevel0: internalOperation({
@@ -70,7 +78,7 @@ export async function produceDeduplicated(
   const { acks, expectedOffset, flushes = false, chargedTo: owner } = options;
   const common = owner === undefined ? { acks, flushes } : { acks, flushes, owner };
   const forwarded = expectedOffset === undefined ? common : { ...common, expectedOffset };
-  if (node.member?.isEnabled("deduplication") === false && !await enableDeduplication(node)) {
+  if (node.member?.isEnabled("deduplication") === false && !await node.dedupSupport!.isUniversal()) {
     return await produceAtLevel0(node, name, key, records, forwarded);
   }
   const topic = node.topics.get(name) ?? await createTopic(node, name, records, owner);
@@ -167,14 +175,6 @@ async function findEarlierRoutes(
 
 // -- Rolling upgrades -------------------------------------------------------------------------------------------------
 
-/** Returns false if the cluster has a node that may not support deduplication. */
-function enableDeduplication(node: BrokerNode): Promise<boolean> {
-  return node.requireFeature("deduplication", "deduplicate").then(() => true, (thrown: unknown) => {
-    if (hasCode(thrown, "invalid_request")) return false;
-    throw thrown;
-  });
-}
-
 /** Older nodes do not read ids from batches. To use both mechanisms at once could store a retry twice. */
 async function produceAtLevel0(
   node: BrokerNode,
@@ -186,7 +186,9 @@ async function produceAtLevel0(
   if (key === null || records.some(({ dedupId }) => dedupId !== undefined)) {
     throw upgradeInProgress("older nodes do not support dedupId");
   }
-  if (node.topics.get(IDEMPOTENCY_TOPIC) === undefined) throw upgradeInProgress("no older node stores the keys");
+  if (node.topics.get(IDEMPOTENCY_TOPIC) === undefined) {
+    throw upgradeInProgress("a node is down or runs an older version");
+  }
   await node.refreshIfUnknown([name]);
   return await node.router.forwardToLeader(IDEMPOTENCY_TOPIC, 0, DEDUP_RPCS.produceAtLevel0, [
     name,
@@ -197,8 +199,8 @@ async function produceAtLevel0(
 }
 
 function upgradeInProgress(reason: string): SentinelError {
-  const detail = `Cannot deduplicate the request before the cluster reaches feature level 1, because ${reason}. ` +
-    "Upgrade all nodes, and run them without --feature-level-max";
+  const detail = `Cannot deduplicate the request during a rolling upgrade, because ${reason}. ` +
+    "Retry when all nodes have been upgraded and are up";
   return new SentinelError("not_ready", detail);
 }
 

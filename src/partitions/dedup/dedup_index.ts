@@ -293,7 +293,7 @@ export class DedupIndex {
     // A log that has failed reports that itself.
     const isLogHealthy = this.#replica.failure === null;
     if (isLogHealthy && this.#failedMs === null) onFailure(error);
-    if (isLogHealthy && isCorruption(thrown) && lsm.existing !== null) lsm.onCorruption();
+    if (isLogHealthy && isCorruption(thrown)) lsm.onCorruption();
     this.#store = null;
     this.#failedMs = clock.monotonicMs();
     this.#settle(() => error);

@@ -150,7 +150,7 @@ const SETTINGS: readonly ExpectedDifference[] = [
   },
   {
     step: ANY,
-    path: /\.Configs\[(?:durability|storage\.engine|flush\.interval\.ms)\]$/,
+    path: /\.Configs\[(?:durability|storage\.engine|flush\.interval\.ms|dedup\.window\.ms)\]$/,
     kafka: ABSENT,
     reason: "Sentinel-specific configs",
   },

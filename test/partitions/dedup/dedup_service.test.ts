@@ -3,7 +3,7 @@
  */
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { PlatformError, type SentinelError } from "../../../src/base/errors.ts";
+import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import { INTERNAL_TOPICS } from "../../../src/metadata/internal_topics.ts";
@@ -13,6 +13,7 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { bySize } from "../../test_size.ts";
 import { IN_DIRECTORIES, openBroker, produce, values } from "../../broker/broker_fixture.ts";
+import { offsetsOf } from "./dedup_fixture.ts";
 
 const ALL: ProduceOptions = { acks: "all" };
 
@@ -30,20 +31,6 @@ function rangesOf({ outcomes }: IdempotentResult): string[] {
   return outcomes.map((outcome) =>
     outcome.ok ? `${outcome.ack.partition}:${outcome.ack.first}+${outcome.ack.count}` : `${outcome.partition}:failed`
   );
-}
-
-/** Formats the position of each record as `partition:offset`, followed by `!` for a duplicate if `marks` is set. */
-function offsetsOf({ outcomes }: IdempotentResult, marks = false): string[] {
-  const offsets: string[] = [];
-  for (const outcome of outcomes) {
-    for (const [at, index] of outcome.indexes.entries()) {
-      if (!outcome.ok) offsets[index] = (outcome.error as SentinelError).code;
-      else {offsets[index] = `${outcome.ack.partition}:${outcome.ack.first + at}${
-          marks && outcome.isDuplicate ? "!" : ""
-        }`;}
-    }
-  }
-  return offsets;
 }
 
 async function allValues(broker: Broker, partitions: number): Promise<string[]> {

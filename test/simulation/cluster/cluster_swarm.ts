@@ -59,7 +59,16 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
     segmentBytes: 4_000,
   },
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
-  "cluster-dedup": { hasDedupCallers: true, clients: 0, topics: 1, groups: 0, groupMembers: 0, deleteOneIn: 0, thinkMs: 100, durationMs: 10_000 },
+  "cluster-dedup": {
+    hasDedupCallers: true,
+    clients: 0,
+    topics: 1,
+    groups: 0,
+    groupMembers: 0,
+    deleteOneIn: 0,
+    thinkMs: 100,
+    durationMs: 10_000,
+  },
   "cluster-calm": { faults: [] },
   "cluster-power": {
     faults: ["power", "cluster power loss", "cluster power loss"],

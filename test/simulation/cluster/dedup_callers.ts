@@ -62,13 +62,18 @@ export class DedupCallers {
   /** Completes every request, and compares the topic with the responses. Call it once the cluster has recovered. */
   async finish(): Promise<void> {
     const { world } = this.#client;
-    await Promise.all(this.#requests.map((request) =>
-      world.eventually(() => `a request with ids does not complete: ${this.#lastFailure}`, () => this.#send(request))
-    ));
+    await Promise.all(
+      this.#requests.map((request) =>
+        world.eventually(() => `a request with ids does not complete: ${this.#lastFailure}`, () => this.#send(request))
+      ),
+    );
     const stored = new Map<string, string>();
     const partitions = Math.max(...world.hosts.map(({ broker }) => broker?.partitionCount(DEDUP_TOPIC) ?? 0));
     for (let partition = 0; partition < partitions; partition++) {
-      await world.eventually(() => `${DEDUP_TOPIC} cannot be read: ${this.#lastFailure}`, () => this.#read(partition, stored));
+      await world.eventually(
+        () => `${DEDUP_TOPIC} cannot be read: ${this.#lastFailure}`,
+        () => this.#read(partition, stored),
+      );
     }
     for (const [name, position] of this.#positions) {
       if (stored.get(name) === position) continue;
@@ -158,7 +163,9 @@ export class DedupCallers {
     this.#lastFailure = failure.message;
     if (!(failure instanceof SentinelError)) return;
     world.probes.sometimes("a request had an outdated partition count", failure.message.includes("was routed for"));
-    if (failure.code === "idempotency_mismatch") world.violate("I21", `an identical retry was rejected: ${failure.message}`);
+    if (failure.code === "idempotency_mismatch") {
+      world.violate("I21", `an identical retry was rejected: ${failure.message}`);
+    }
   }
 }
 
