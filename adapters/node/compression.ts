@@ -17,8 +17,28 @@ const CHUNK_BYTES = 256 * 1024;
 const ZSTD_WINDOW_BITS_MIN = 23;
 const ZSTD_WINDOW_BITS_MAX = 27;
 
-/** The output size is unknown in advance and cannot be charged to a budget, so concurrency is limited instead. */
-const DECOMPRESSIONS = new Semaphore(2 * LIMITS.produceConversionsMax);
+/**
+ * The output size is unknown in advance and cannot be charged to a budget, so concurrency is limited instead. Input that
+ * turns out to be large starts again in a queue of its own, so that decompression bombs do not delay ordinary batches.
+ */
+class DecompressionQueue {
+  readonly #ordinary = new Semaphore(LIMITS.ordinaryDecompressionsMax);
+  readonly #large = new Semaphore(LIMITS.largeDecompressionsMax);
+
+  async run(outputBytesMax: number, decompress: (outputBytesMax: number) => Promise<Uint8Array>): Promise<Uint8Array> {
+    try {
+      return await this.#ordinary.run(() => decompress(Math.min(outputBytesMax, LIMITS.ordinaryDecompressedBytesMax)));
+    } catch (thrown) {
+      // Retry after any error, because zstd reports a window that is too large for the lower limit as corruption.
+      if (outputBytesMax <= LIMITS.ordinaryDecompressedBytesMax) throw thrown;
+    }
+    return await this.#large.run(() => decompress(outputBytesMax));
+  }
+}
+
+/** Separate queues, because a stalled disk can block the thread pool but not the codecs on the event loop. */
+const IN_THREAD_POOL = new DecompressionQueue();
+const ON_EVENT_LOOP = new DecompressionQueue();
 
 type Done = (error: Error | null, result: Uint8Array) => void;
 
@@ -69,14 +89,12 @@ async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMa
   const options = limitedOptions(codec, outputBytesMax, CHUNK_BYTES);
   let output: Uint8Array;
   try {
-    output = await DECOMPRESSIONS.run(() =>
-      call((done) => {
-        if (codec === "gzip") nodeZlib().gunzip(input, options, done);
-        else if (codec === "deflate") {
-          (hasZlibHeader(input) ? nodeZlib().inflate : nodeZlib().inflateRaw)(input, options, done);
-        } else nodeZlib().zstdDecompress(input, options, done);
-      })
-    );
+    output = await call((done) => {
+      if (codec === "gzip") nodeZlib().gunzip(input, options, done);
+      else if (codec === "deflate") {
+        (hasZlibHeader(input) ? nodeZlib().inflate : nodeZlib().inflateRaw)(input, options, done);
+      } else nodeZlib().zstdDecompress(input, options, done);
+    });
   } catch (thrown) {
     throw zlibFailure(codec, outputBytesMax, thrown);
   }
@@ -144,11 +162,11 @@ export const nodeCompression: Compression = {
       case "gzip":
       case "deflate":
       case "zstd":
-        return decompressZlib(codec, bytes, outputBytesMax);
+        return IN_THREAD_POOL.run(outputBytesMax, (limit) => decompressZlib(codec, bytes, limit));
       case "snappy":
-        return runYielding(decompressSnappyInSlices(bytes, outputBytesMax));
+        return ON_EVENT_LOOP.run(outputBytesMax, (limit) => runYielding(decompressSnappyInSlices(bytes, limit)));
       case "lz4":
-        return runYielding(decompressLz4InSlices(bytes, outputBytesMax));
+        return ON_EVENT_LOOP.run(outputBytesMax, (limit) => runYielding(decompressLz4InSlices(bytes, limit)));
     }
   },
 

@@ -44,6 +44,12 @@ export function parseIpRange(text: string): IpRange | null {
   return (first & mask) === 0n ? { first, last: first | mask } : null;
 }
 
+/** Returns a peer's IPv4 address or IPv6 /64 prefix. A single host can use every address of its /64. */
+export function networkOf(peer: string): string {
+  const address = addressOfPeer(peer);
+  return address.includes(":") ? address.split(":", 4).join(":") : address;
+}
+
 function ipv6Groups(text: string): number[] | null {
   const halves = text.split("::");
   if (halves.length > 2) return null;

@@ -59,7 +59,7 @@ export const LIMITS = {
    * principal may use half of what the others leave free. See `RequestCost`.
    */
   requestMemoryBytesMax: 384 * MIB,
-  /** The part of `requestMemoryBytesMax` that one request may use: about 150,000 topics or partitions. */
+  /** The part of `requestMemoryBytesMax` that one request may use: about 80,000 topics or partitions. */
   requestCostBytesMax: 160 * MIB,
   /** The same before authentication, when requests contain only credentials and a list of versions. */
   authRequestCostBytesMax: 256 * KIB,
@@ -68,7 +68,7 @@ export const LIMITS = {
   /** Smaller requests are not charged, so heartbeats and logins always work. The limits on their number bound them. */
   requestCostFreeBytes: 16 * KIB,
   /** The cost of an array item in a Kafka or gRPC request: its object, and a promise, an error and a result for it. */
-  requestItemBytes: 1 * KIB,
+  requestItemBytes: 2 * KIB,
   /** The cost of a key or value in a JSON or CBOR request: its decoded and validated copies, or a validation error. */
   documentItemBytes: 384,
   /** Reads and writes up to this size use reserved memory, so they do not queue behind large ones. */
@@ -249,6 +249,11 @@ export const LIMITS = {
    * trip to a worker thread costs about the same (measured on Bun and Deno).
    */
   syncDecompressBytesMax: 64 * KIB,
+  /** Concurrent decompressions with up to this much output: far more than the batches of real producers have. */
+  ordinaryDecompressionsMax: 8,
+  ordinaryDecompressedBytesMax: 4 * MIB,
+  /** Concurrent decompressions with more output. Each may use twice `decompressedBytesMax`. */
+  largeDecompressionsMax: 1,
   /** Records of a decompressed batch to validate before yielding to the event loop: a few milliseconds of work. */
   validationSliceRecordsMax: 100_000,
   /** Record errors reported per batch, about 120 bytes each. A compressed batch may contain millions of records. */

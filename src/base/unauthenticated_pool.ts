@@ -1,4 +1,4 @@
-import { addressOfPeer } from "./ip_address.ts";
+import { networkOf } from "./ip_address.ts";
 
 interface Entry {
   readonly address: string;
@@ -32,7 +32,7 @@ export class UnauthenticatedPool {
    */
   add(peer: string, evict: () => void): () => void {
     if (this.#entries.size >= this.#sizeMax) this.evictOne();
-    const entry = { address: addressOfPeer(peer), evict };
+    const entry = { address: networkOf(peer), evict };
     this.#entries.add(entry);
     this.#byAddress.set(entry.address, (this.#byAddress.get(entry.address) ?? new Set<Entry>()).add(entry));
     return () => this.#remove(entry);

@@ -1,6 +1,6 @@
 /** Authenticates one connection with SASL or a token, independently of the protocol that carries the messages. */
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { addressOfPeer } from "../base/ip_address.ts";
+import { addressOfPeer, networkOf } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import { encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
@@ -8,7 +8,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { INVALID_TOKEN_CHALLENGE, OAUTH_BEARER, readInitialResponse } from "../sasl/oauth_bearer.ts";
 import { SCRAM_MECHANISMS, type ScramCredential, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
-import { type ClientProtocol, networkOf, type Origin } from "../security/audit_log.ts";
+import { type ClientProtocol, type Origin } from "../security/audit_log.ts";
 import { describePrincipal, ownerOf, type Principal } from "../security/authorizer.ts";
 import type { CallerDispatcher } from "./dispatcher.ts";
 import type { Authenticator } from "./authenticator.ts";

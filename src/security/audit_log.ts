@@ -6,7 +6,7 @@
  * flood can therefore neither fill the disk nor hide another client's events.
  */
 import { FairShare } from "../base/fair_share.ts";
-import { addressOfPeer } from "../base/ip_address.ts";
+import { networkOf } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import { describePrincipal, type Principal, userOf } from "./authorizer.ts";
@@ -106,12 +106,6 @@ export class AuditLog {
   #count(origin: Origin | null, event: AuditEvent): void {
     if (origin !== null) this.#counts.get(origin.protocol)![event] += 1;
   }
-}
-
-/** Returns a peer's IPv4 address or IPv6 /64 prefix. A single host can use every address of its /64. */
-export function networkOf(peer: string): string {
-  const address = addressOfPeer(peer);
-  return address.includes(":") ? address.split(":", 4).join(":") : address;
 }
 
 function zeroCounts(): Record<AuditEvent, number> {

@@ -8,10 +8,10 @@ function openPool(sizeMax: number) {
   return { pool, evicted, add: (peer: string) => pool.add(peer, () => evicted.push(peer)) };
 }
 
-test("UnauthenticatedPool evicts the oldest connection of the address that has the most", () => {
+test("UnauthenticatedPool evicts the oldest connection of the address or IPv6 /64 that has the most", () => {
   const { pool, evicted, add } = openPool(3);
-  for (const peer of ["10.0.0.1:1", "[::1]:1", "[::1]:2", "[::1]:3", "[::1]:4"]) add(peer);
-  deepEqual([evicted, pool.size], [["[::1]:1", "[::1]:2"], 3]);
+  for (const peer of ["10.0.0.1:1", "[::1]:1", "[::2]:2", "[::3]:3", "[::4]:4"]) add(peer);
+  deepEqual([evicted, pool.size], [["[::1]:1", "[::2]:2"], 3]);
 });
 
 test("UnauthenticatedPool evicts the oldest connection if all addresses have equally many", () => {

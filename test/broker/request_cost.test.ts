@@ -15,10 +15,15 @@ import { offsetCommitApi } from "../../src/protocols/kafka/wire/messages/offset_
 import { offsetFetchApi } from "../../src/protocols/kafka/wire/messages/offset_fetch.ts";
 import { NativeSession } from "../../src/protocols/native/native_session.ts";
 import { formatUuid } from "../../src/base/ids.ts";
+import { messageBytes } from "../../src/protocols/grpc/protobuf/write_message.ts";
+import { CONSUME_REQUEST } from "../../src/protocols/grpc/sentinel_proto.ts";
+import { buildRecordBatch } from "../../src/records/build_batch.ts";
+import { compressBatch } from "../../src/records/compressed_batch.ts";
 import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import { BinaryConnection } from "../../src/server/binary_connection.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { requestContext } from "../http/request_context.ts";
+import { openGrpc, SENTINEL, statusIn } from "../protocols/grpc/grpc_fixture.ts";
 import { openKafka } from "../protocols/kafka/kafka_fixture.ts";
 import { requestFrame } from "../protocols/kafka/request_frame.ts";
 import { openOrders } from "../security/sample_requests.ts";
@@ -90,7 +95,7 @@ test("repeating an item does not multiply a Kafka response", async () => {
   equal((await kafka.call(offsetFetchApi, 8, { groups } as never)).groups.length, 1);
   const partitions = [{ partitionIndex: 0, committedOffset: 0, committedMetadata: "m".repeat(4_096) }];
   await kafka.call(offsetCommitApi, 2, { groupId: "g", topics: [{ name: "orders", partitions }] } as never);
-  const repeated = { groupId: "g", topics: [{ name: "orders", partitionIndexes: Array(30_000).fill(0) }] };
+  const repeated = { groupId: "g", topics: [{ name: "orders", partitionIndexes: Array(20_000).fill(0) }] };
   equal((await kafka.call(offsetFetchApi, 2, repeated as never)).errorCode, 10);
 });
 
@@ -143,6 +148,27 @@ test("an unread response is charged to its principal until the connection closes
   await turns();
   equal(requestMemory.used, 0);
   deepEqual([(await send(request)).closed, requestMemory.used], ["no", 0]);
+});
+
+test("gRPC and native reads are charged for the decompressed size of a batch", async () => {
+  await using nobody = await openNobody();
+  const { broker, requestMemory, clock } = nobody;
+  const zeros = buildRecordBatch([{ key: null, value: new Uint8Array(5 * MIB), headers: [] }], {
+    nowMs: clock.nowMs(),
+  });
+  await broker.produceBatch("bomb", 0, await compressBatch(zeros, "gzip", platform.compression), { acks: "all" });
+  const grpc = openGrpc({ view: broker, requestMemory });
+  await grpc.startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "bomb" }));
+  while (statusIn(grpc.frames.lines, 1) === "no status" && !grpc.frames.data.has(1)) await grpc.drain();
+  match(statusIn(grpc.frames.lines, 1), /^14 .*request memory/);
+  const fetch = nativeFrame("fetch", { topic: "bomb", partition: 0, offset: 0 }).subarray(4);
+  const [reply] = await new NativeSession({ ...nobody.services, broker }).handle(
+    fetch,
+    null,
+    new RequestCost(requestMemory),
+  );
+  match(new TextDecoder().decode(reply), /overloaded/);
+  equal(requestMemory.used, 0);
 });
 
 test("HTTP charges documents before parsing them, and error lists until they are read", async () => {

@@ -1,7 +1,8 @@
 /** Sends every API its most amplifying requests, and verifies that the broker's memory stays within its budgets. */
-import { deepEqual, doesNotMatch, ok } from "node:assert/strict";
+import { deepEqual, doesNotMatch, match, ok } from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
+import { requestFrame } from "../../bench/frame_client.ts";
 import { createRecords } from "../../bench/payloads.ts";
 import { residentBytes } from "../../bench/server_process.ts";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -14,11 +15,15 @@ import { bySize, deepTest } from "../test_size.ts";
 import { RawSocket, startTenants } from "./tenants.ts";
 
 /** The list lengths. At release size, one is just below the limit of a request and one far above it. */
-const ITEMS = bySize([], [500], [2_000, 150_000, 900_000]);
+const ITEMS = bySize([], [500], [2_000, 78_000, 900_000]);
 const PARTITIONS = bySize(0, 100, 2_000);
 /** The connections that send each request at the same time. */
 const COPIES = bySize(0, 1, 4);
-const GROWTH_BYTES_MAX = LIMITS.binaryBytesMax + LIMITS.requestMemoryBytesMax;
+/** The decompressed size of the first batch in the attacker's topic. */
+const STORED_BOMB_BYTES = bySize(0, 2_000_000, 60_000_000);
+/** Requests at the size limit follow each other faster than the runtimes collect their garbage, which is not charged. */
+const GARBAGE_BYTES_MAX = bySize(0, 0, 2 * LIMITS.requestMemoryBytesMax);
+const GROWTH_BYTES_MAX = LIMITS.binaryBytesMax + LIMITS.requestMemoryBytesMax + GARBAGE_BYTES_MAX;
 const IS_THOROUGH = bySize(false, false, true);
 /** The requests that each API receives without credentials. */
 const UNAUTHENTICATED_REQUESTS = bySize(0, 2, Infinity);
@@ -54,8 +59,16 @@ async function send(client: RawSocket, protocol: Amplifier["protocol"], { token 
 
 /** Gives the attacker's topic records and its group offsets, so that responses can be large. */
 async function prepare(
-  { admin }: Awaited<ReturnType<typeof startTenants>>,
+  { admin, broker, token }: Awaited<ReturnType<typeof startTenants>>,
 ): Promise<Omit<Scene, "items" | "isThorough" | "token">> {
+  const { compression } = currentPlatform();
+  const zeros = buildRecordBatch([{ key: null, value: new Uint8Array(STORED_BOMB_BYTES), headers: [] }], {
+    nowMs: Date.now(),
+  });
+  using attacker = new RawSocket(broker.binary);
+  await attacker.signInNative(token);
+  const bomb = await compressBatch(zeros, "gzip", compression);
+  match(String(await attacker.call(requestFrame("produce", { topic: OWN, partition: 0, batch: bomb.bytes }))), /acks/);
   await admin.produce({ topic: OWN, partition: 0 }, createRecords(500, 1_000));
   const metadata = "m".repeat(LIMITS.offsetMetadataBytesMax);
   const offsets = Array.from(
@@ -65,7 +78,7 @@ async function prepare(
   await admin.groups.commit(OWN, offsets);
   const inFuture = { key: null, value: null, headers: [], timestamp: Date.now() + 10 ** 12 };
   const invalid = buildRecordBatch(Array(LIMITS.recordErrorsMax).fill(inFuture), { nowMs: 0 });
-  const { bytes: batch } = await compressBatch(invalid, "gzip", currentPlatform().compression);
+  const { bytes: batch } = await compressBatch(invalid, "gzip", compression);
   return { batch, topicId: (await admin.fetch({ topic: OWN, partition: 0, offset: "latest" })).topicId! };
 }
 

@@ -109,6 +109,8 @@ export class RecordMessages {
       ? await decompressRecords(batch, this.#call.compression, LIMITS.decompressedBytesMax)
       : null;
     if (this.#call.isOver) return;
+    // The read reserved memory only for the compressed size.
+    this.#call.cost.respond(plain?.length ?? 0);
     if (isCompressed) this.#hold([batch, ...rest], plain!.length);
     this.#batchEnd = batch.endOffset;
     if (!batch.isControl) this.#cursor = new RecordCursor(batch, plain);
@@ -118,6 +120,7 @@ export class RecordMessages {
   #dropPage(): void {
     // Do not release the buffers after the call has ended, because a batch may still be decompressing.
     if (!this.#call.isOver) { for (const { refCount } of this.#page) refCount?.release(); }
+    this.#call.cost.release();
     this.#page = this.#batches = [];
     this.#cursor = null;
   }

@@ -168,9 +168,9 @@ export class NativeSession {
       const reply = await (PRE_AUTH_APIS.has(name) ? task() : runWithinQuota(quota, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
       const encoded = quota.work(() => writePayload(reply));
-      // A fetch reserves its own memory, and an acknowledgment must not be dropped.
+      // An acknowledgment must not be dropped. A fetch reserved memory only for its batches before decompression.
       if (name === "produce") cost.set(encoded.length);
-      else cost.respond(name === "fetch" ? 0 : encoded.length);
+      else cost.respond(encoded.length);
       return encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, encoded);
     } catch (thrown) {
       const error = asSentinelError(thrown);

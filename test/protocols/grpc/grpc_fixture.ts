@@ -1,4 +1,5 @@
 /** A gRPC session over a fake broker, with a frame-level client. */
+import type { FairShare } from "../../../src/base/fair_share.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
@@ -38,6 +39,7 @@ export async function turns(count = 5): Promise<void> {
 export interface GrpcOptions extends FakeBrokerOptions {
   /** A broker for the session to use instead of the fake one. */
   readonly view?: BrokerApi;
+  readonly requestMemory?: FairShare;
 }
 
 export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> = []) {
@@ -49,6 +51,7 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
   const memory = { isFull: false, heldBytes: 0, wake: (): void => {} };
   const session = new GrpcSession({
     broker: options.view ?? broker,
+    ...(options.requestMemory && { requestMemory: options.requestMemory }),
     clock,
     compression: platform.compression,
     onInternalError: (error) => void bugs.push(error.cause ?? error),

@@ -2,7 +2,6 @@ import type { BrokerApi } from "../../../broker/broker_api.ts";
 import type { RequestCost } from "../../../broker/request_cost.ts";
 import type { FetchedOffset, FetchedOffsets } from "../../../coordinator/group/groups_api.ts";
 import type { TopicPartition } from "../../../coordinator/group/types.ts";
-import { utf8Bytes } from "../../../bytes/utf8.ts";
 import { formatUuid } from "../../../base/ids.ts";
 import { errorCodeOf, withoutRepeats } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
@@ -94,9 +93,8 @@ async function groupResponse(
 
 /** A partition can be requested many times, and the response repeats its metadata of up to 4 KiB each time. */
 function chargeMetadata(cost: RequestCost, { offsets }: FetchedOffsets): void {
-  cost.add(
-    2 * offsets.reduce((sum, { committed }) => sum + (committed === null ? 0 : utf8Bytes(committed.metadata)), 0),
-  );
+  // A character takes up to three bytes in UTF-8.
+  cost.add(3 * offsets.reduce((sum, { committed }) => sum + (committed?.metadata.length ?? 0), 0));
 }
 
 function partitionsOf(topic: string, partitions: readonly number[]): TopicPartition[] {
