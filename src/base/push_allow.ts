@@ -7,6 +7,8 @@ export type PushRule =
   | { readonly kind: "host"; readonly name: string }
   | { readonly kind: "range"; readonly range: IpRange };
 
+export const LOOPBACK_RULES = ["127.0.0.0/8", "::1"];
+
 /** The last label starts with a letter, so that a mistyped IP address is not taken for a host name. */
 const HOST_NAME = /^(?:\*\.)?(?:[a-z0-9_][a-z0-9_.-]*\.)?[a-z][a-z0-9-]*$/;
 

@@ -18,6 +18,16 @@ export const PUSH_LIMITS = {
   timeoutMsMax: 900_000,
   /** A lease outlasts its request by this long, which leaves time to commit the result. */
   leaseMarginMs: 10_000,
+  /** The lowest rate limit: about one request in 17 minutes. */
+  ratePerSecondMin: 0.001,
+  /** Duration of a subscription's long poll. */
+  pollMs: 20_000,
+  /** Interval at which a subscription checks for slots that other subscriptions or expiring leases have freed. */
+  recheckMs: 250,
+  /** Pause after leases could not be acquired, for example because the owner lacks a permission. */
+  retryMs: 1_000,
+  /** How long a shutdown waits for requests in flight. The jobs of longer ones wait for their leases to expire. */
+  drainMsMax: 3_000,
   /** Bytes of a response that are read, including its headers. */
   responseBytesMax: 64 * 1024,
   /** Time to connect to one of a host's addresses before the next one is tried. */
@@ -32,6 +42,4 @@ export const PUSH_LIMITS = {
   /** Range of the delay between those requests, which doubles with each failure. */
   probeMsMin: 1_000,
   probeMsMax: 60_000,
-  reasonBytesMax: 1_024,
-  delayMsMax: 43_200_000,
 } as const;

@@ -101,6 +101,11 @@ export class Broker extends Dispatcher {
     await this.#node.member?.transferLeadership(msMax);
   }
 
+  /** Stops push delivery before a shutdown, and waits up to `msMax` for the requests in flight. */
+  drainPush(msMax: number): Promise<void> {
+    return this.#node.push.drain(msMax);
+  }
+
   /** See `BrokerNode.endWaits`. */
   endWaits(): void {
     this.#node.endWaits();

@@ -11,6 +11,7 @@ import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { GroupService, type GroupServiceOptions } from "../coordinator/group/group_service.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
+import { PushService } from "../coordinator/subscription/push_service.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
@@ -43,10 +44,12 @@ import { ControllerClient } from "./forwarding/controller_client.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
 import { PeerSupport } from "./forwarding/peer_support.ts";
 import { Relay } from "./forwarding/relay.ts";
+import { nodeListeners } from "./node_listeners.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { GROUP_OPERATIONS } from "./operations/groups.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
+import { LEASE_OPERATIONS } from "./operations/queues.ts";
 import { RECORD_OPERATIONS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
@@ -80,6 +83,7 @@ export class BrokerNode {
   readonly fetchService: FetchService;
   readonly groups: GroupService;
   readonly scheduler: SchedulerService;
+  readonly push: PushService;
   readonly keyIndexes: KeyIndexes;
   readonly reassignmentReconciler: ReassignmentReconciler;
 
@@ -153,6 +157,7 @@ export class BrokerNode {
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, ...this.#queueAccess() });
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup });
+    this.push = this.#createPushService();
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
@@ -176,10 +181,8 @@ export class BrokerNode {
     this.#relay = member && new Relay(member.peers, member.view, clock);
     this.forwarder = this.#createForwarder();
     this.controllerClient = new ControllerClient({ router, forwarder: this.forwarder, metadata });
-    this.forwardedProduces = {
-      topicCreation: new TopicCreationQueue(topics),
-      firstSequences: new FirstSequenceGuard(clock),
-    };
+    const topicCreation = new TopicCreationQueue(topics);
+    this.forwardedProduces = { topicCreation, firstSequences: new FirstSequenceGuard(clock) };
   }
 
   // -- Lifecycle ------------------------------------------------------------------------------------------------------
@@ -257,6 +260,7 @@ export class BrokerNode {
     this.nodeController?.stop();
     this.#phase = "stopping";
     this.fetchService.stop();
+    this.push.stop();
     this.groups.stop();
     this.keyIndexes.stop();
   }
@@ -349,6 +353,20 @@ export class BrokerNode {
       actAs: (owner) => this.actAs(owner),
       leaderLagsMs: (lags) => this.router.run(GROUP_OPERATIONS.lagsMs, [lags]),
     };
+  }
+
+  #createPushService(): PushService {
+    return new PushService({
+      platform: this.platform,
+      clock: this.clusterClock,
+      queues: this.groups.queues,
+      allowed: this.settings.pushAllow,
+      keys: this.#hooks.pushKeys ?? [],
+      listeners: () => nodeListeners(this),
+      actAs: (owner) => this.actAs(owner),
+      change: (...args) => this.router.run(LEASE_OPERATIONS.change, args),
+      onError: (error) => this.#onBackgroundError(error),
+    });
   }
 
   #createPartitionClient(): PartitionClient {

@@ -1,8 +1,10 @@
 /** The JSON forms of queue settings, depth and dead letters. */
 import { z } from "zod";
 import { LIMITS } from "../base/limits.ts";
+import { PUSH_LIMITS } from "../base/push_limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { type QueueStatus, type TopicDepth, totalDepth } from "../coordinator/group/lease/leases_api.ts";
+import { PUSH_DEFAULTS, type PushSettings } from "../coordinator/group/lease/push_settings.ts";
 import { QUEUE_DEFAULTS, type QueueSettings } from "../coordinator/group/lease/queue_settings.ts";
 import { integerText, storedRecordSchema, topicNameSchema } from "./schemas.ts";
 
@@ -10,6 +12,33 @@ type Fields = { readonly [name: string]: CborInput };
 
 const count = z.number().int().min(0);
 const delayMs = count.max(LIMITS.leaseMsMax);
+
+/** Returns the URL in the form that the broker connects to, or reports why it cannot be an endpoint. */
+function normalizeUrl(text: string, context: z.RefinementCtx): string {
+  const url = URL.canParse(text) ? new URL(text) : null;
+  if (url !== null && url.username === "" && url.password === "" && /^https?:$/.test(url.protocol)) {
+    url.hash = "";
+    return url.href;
+  }
+  context.addIssue({ code: "custom", message: "must be an HTTP or HTTPS URL without a user name or password" });
+  return z.NEVER;
+}
+
+function pushSchema() {
+  return z.strictObject({
+    url: z.string().max(PUSH_LIMITS.urlCharsMax).transform(normalizeUrl).pipe(z.string()).describe(
+      "The endpoint, which --push-allow must allow",
+    ),
+    secrets: z.array(z.string()).min(1).max(PUSH_LIMITS.secretsMax).describe(
+      "Signing secrets (whsec_…). They are never returned, so send them with every change",
+    ),
+    batchSize: count.min(1).max(PUSH_LIMITS.batchRecordsMax).default(PUSH_DEFAULTS.batchSize),
+    concurrency: count.min(1).max(PUSH_LIMITS.concurrencyMax).default(PUSH_DEFAULTS.concurrency),
+    ratePerSecond: z.number().min(PUSH_LIMITS.ratePerSecondMin).nullable().default(PUSH_DEFAULTS.ratePerSecond)
+      .describe("Requests per second, or null for unlimited"),
+    timeoutMs: count.min(1).max(PUSH_LIMITS.timeoutMsMax).default(PUSH_DEFAULTS.timeoutMs),
+  });
+}
 
 export const queueSettingsSchema = z.lazy(() =>
   z.strictObject({
@@ -34,6 +63,7 @@ export const queueSettingsSchema = z.lazy(() =>
     retainUnfinished: z.boolean().default(QUEUE_DEFAULTS.retainUnfinished).describe(
       "Whether retention.ms keeps the records that this group has not finished",
     ),
+    push: pushSchema().optional().describe("Makes the broker POST the jobs to a URL, signed as Standard Webhooks"),
   })
 );
 
@@ -57,7 +87,8 @@ export function queueSummaryFields() {
 /** The fields that a queue adds to the description of its group. */
 export function queueFields() {
   const own = z.object({
-    settings: queueSettingsSchema.nullable().describe("Null if workers poll the group without having configured it"),
+    settings: queueSettingsSchema.unwrap().extend({ push: pushSchema().omit({ secrets: true }).optional() }).nullable()
+      .describe("Null if workers poll the group without having configured it"),
     owner: z.string().nullable().describe("The user or token that background work runs as"),
     topics: z.array(z.object({ topic: z.string(), ...depthFields() })),
   });
@@ -113,7 +144,12 @@ function encodeSettings(settings: QueueSettings): Fields {
     backoff: { ...backoff },
     start,
     retainUnfinished,
+    ...(settings.push === undefined ? {} : { push: encodePush(settings.push) }),
   };
+}
+
+function encodePush({ url, batchSize, concurrency, ratePerSecond, timeoutMs }: PushSettings): Fields {
+  return { url, batchSize, concurrency, ratePerSecond, timeoutMs };
 }
 
 function encodeDepth({ ready, inFlight, delayed, dead, expired, oldestReadyMs }: Omit<TopicDepth, "topic">): Fields {

@@ -375,6 +375,8 @@ export interface BrokerHooks {
   readonly onDirectoryReady?: () => void;
   /** Omitted for a standalone broker. */
   readonly cluster?: ClusterNode;
+  /** The keys that encrypt the secrets of push subscriptions, current one first. Omitted without a secret file. */
+  readonly pushKeys?: readonly Uint8Array[] | undefined;
   /** Omitted without tiered storage. */
   readonly tier?: BucketHooks | undefined;
   /** Only tests set it. */

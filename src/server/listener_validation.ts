@@ -1,4 +1,5 @@
 import { SentinelError } from "../base/errors.ts";
+import { LOOPBACK_RULES } from "../base/push_allow.ts";
 import type { Settings } from "../base/settings.ts";
 import type { Address } from "../platform/network.ts";
 
@@ -28,6 +29,12 @@ export function validateListener(
     `${host} is reachable from other hosts, but authentication is not enabled. Create a secret with ` +
       '"sentinel secret > FILE" and pass --secret-file FILE, or use --host 127.0.0.1, or allow it with --insecure',
   );
+}
+
+/** Returns `--push-allow`. It defaults to loopback if only local processes, which can connect there anyway, are clients. */
+export function pushRulesOf({ pushAllow, host, listeners, secretFile }: Settings): string[] {
+  const hosts = [host, ...[...listeners?.values() ?? []].map((address) => address.host)];
+  return pushAllow.length === 0 && secretFile === undefined && hosts.every(isLoopbackHost) ? LOOPBACK_RULES : pushAllow;
 }
 
 /** Returns true if any node of `--cluster` is not on a loopback address. */

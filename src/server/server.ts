@@ -4,7 +4,7 @@
  * Startup: open the data directory, recover, open the listeners, become ready. Requests therefore never reach a broker
  * that has not loaded its topics.
  *
- * Shutdown: transfer leadership, complete long polls, stop accepting connections, drain requests in flight (or abort
+ * Shutdown: finish push requests, transfer leadership, complete long polls, stop accepting connections, drain requests in flight (or abort
  * them at the deadline), sync the logs and mark them clean, unlock the data directory. Durability of acknowledged
  * records does not depend on this sequence.
  */
@@ -12,6 +12,7 @@ import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
+import { PUSH_LIMITS } from "../base/push_limits.ts";
 import type { Settings } from "../base/settings.ts";
 import { auditRequests } from "../broker/request_audit.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
@@ -40,13 +41,14 @@ import { HandlerRegistry, type KafkaServices } from "../protocols/kafka/handler.
 import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
-import { adminPasswords as readAdminPasswords } from "../sasl/secret_file.ts";
+import { adminPasswords as readAdminPasswords, pushKeys } from "../sasl/secret_file.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import {
   isLoopbackHost,
   plainTextWarning,
+  pushRulesOf,
   validateAdvertised,
   validateCluster,
   validateListener,
@@ -164,7 +166,8 @@ async function startParts(
   const outcomes = new DiskErrorLogger(clock, hooks.log);
   const measured = { ...platform, disk: instrumentDisk(platform.disk, clock, diskTimes, outcomes) };
   const bucket = settings.bucket === undefined ? undefined : await openTieredStorage(platform, settings, hooks);
-  const { broker, report } = await Broker.open(measured, settings, {
+  const { broker, report } = await Broker.open(measured, { ...settings, pushAllow: pushRulesOf(settings) }, {
+    pushKeys: secretFile === undefined ? [] : await readSecretFile(platform.files, secretFile, pushKeys),
     tier: bucket,
     onDirectoryReady: () => hooks.onStep?.({ step: "directory-ready" }),
     onError: (error) => hooks.log("error", error.message),
@@ -342,7 +345,8 @@ class ServerParts implements Server {
 
   async #stop(deadlineMs: number): Promise<void> {
     this.#certificate?.stop();
-    // Transfer leadership first, while clients can still fetch the new leaders from this node.
+    await this.broker.drainPush(Math.min(deadlineMs / 10, PUSH_LIMITS.drainMsMax));
+    // Transfer leadership early, while clients can still fetch the new leaders from this node.
     await this.broker.transferLeadership(Math.min(deadlineMs, LIMITS.raftElectionMs));
     // Stay open briefly so that producers learn the new leader from a response, which is faster than reconnecting.
     if (

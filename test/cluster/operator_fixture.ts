@@ -18,6 +18,9 @@ export interface OperatedNode extends TestProcess {
 const SETTINGS = settingsWith({ data: "/data", scrubBytesPerSecond: 0, offsetsTopicPartitions: 1 });
 
 export class OperatorFixture extends PeerWorld {
+  /** `BrokerHooks.pushKeys` for the brokers that start from now on. */
+  pushKeys: readonly Uint8Array[] = [];
+
   /** Starts a broker. It is standalone if `list` is null. */
   launch(name: string, list: string | null, disk = new FaultyDisk(), overrides: Partial<Settings> = {}): OperatedNode {
     const node: OperatedNode = { ...this.process(name, disk), broker: undefined!, lines: [], failure: null };
@@ -31,8 +34,8 @@ export class OperatorFixture extends PeerWorld {
       const cluster = list === null
         ? null
         : await joinCluster(node.platform, { ...settings, cluster: addressesOf(list) }, hooks);
-      node.broker =
-        (await Broker.open(node.platform, settings, cluster === null ? {} : { cluster, log: hooks.log })).broker;
+      const clustered = cluster === null ? {} : { cluster, log: hooks.log };
+      node.broker = (await Broker.open(node.platform, settings, { ...clustered, pushKeys: this.pushKeys })).broker;
       node.broker.setEndpoints({
         id: cluster?.directory.nodeId ?? settings.nodeId,
         host: name,

@@ -8,6 +8,7 @@ import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
 import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
+import { PUSH_MUTANTS } from "./push_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
 import { TOKEN_MUTANTS } from "./token_mutants.ts";
@@ -275,6 +276,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LSM_LOG_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
+  ...PUSH_MUTANTS,
   ...EDGE_MUTANTS,
   ...TOKEN_MUTANTS,
 ];

@@ -222,8 +222,8 @@ function releaseLeases(node: BrokerNode, groupId: string, leases: readonly Acqui
   if (changes.length > 0) node.router.run(LEASE_OPERATIONS.change, [groupId, changes]).catch(() => {});
 }
 
-function configure(node: BrokerNode, groupId: string, settings: QueueSettings, owner?: Identity): Promise<void> {
-  return node.groups.queues.configure(groupId, settings, owner);
+async function configure(node: BrokerNode, groupId: string, settings: QueueSettings, owner?: Identity): Promise<void> {
+  await node.groups.queues.configure(groupId, node.push.seal(groupId, settings), owner);
 }
 
 async function redrive(node: BrokerNode, groupId: string, range: DeadLetterRange): Promise<number> {

@@ -9,7 +9,7 @@
  * An IPv4 address that is embedded in an IPv6 address is treated as that IPv4 address.
  */
 import { ipNumber, type IpRange, parseIpRange } from "../../base/ip_address.ts";
-import { parsePushRule, type PushRule } from "../../base/push_allow.ts";
+import { LOOPBACK_RULES, parsePushRule, type PushRule } from "../../base/push_allow.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 const rangesOf = (list: string): IpRange[] => list.split(" ").map((text) => parseIpRange(text)!);
@@ -19,7 +19,6 @@ const IPV4 = parseIpRange("0.0.0.0/0")!;
 const NAT64 = parseIpRange("64:ff9b::/96")!;
 const SIX_TO_FOUR = parseIpRange("2002::/16")!;
 
-export const LOOPBACK_RULES = ["127.0.0.0/8", "::1"];
 const LOOPBACK = rangesOf(LOOPBACK_RULES.join(" "));
 
 const ALWAYS_DENIED = [

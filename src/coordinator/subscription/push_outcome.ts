@@ -1,5 +1,6 @@
 /** Decides what an endpoint's response means for each job, and for the subscription. See the table in docs/queues.md. */
 import type { TimestampMs } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
 import { PUSH_LIMITS } from "../../base/push_limits.ts";
 import { decodeUtf8, utf8Bytes } from "../../bytes/utf8.ts";
 import type { PostResult } from "./endpoint_client.ts";
@@ -31,21 +32,25 @@ const ACK: JobOutcome = { kind: "ack" };
 const RELEASE: JobOutcome = { kind: "release" };
 
 export function outcomeOf(result: PostResult, ids: readonly string[], nowMs: TimestampMs): PushOutcome {
-  const release = (problem: string): PushOutcome => ({ jobs: ids.map(() => RELEASE), health: "down", problem });
-  const nack = (reason: string): PushOutcome => ({
-    ...release(reason),
-    jobs: ids.map(() => ({ kind: "nack", reason })),
+  const fail = (problem: string, job: JobOutcome): PushOutcome => ({
+    jobs: ids.map(() => job),
+    health: "down",
+    problem,
   });
+  const release = (problem: string): PushOutcome => fail(problem, RELEASE);
+  const nack = (reason: string): PushOutcome => fail(reason, { kind: "nack", reason });
   if (result.kind !== "response") return result.kind === "unreachable" ? release(result.reason) : nack(result.reason);
   const { status, headers } = result.head;
   const problem = `The endpoint responded with status ${status}`;
   if (status === 207) {
     const jobs = parseMultiStatus(result.body, ids);
     if (jobs === null) return nack(`${problem} and a malformed body`);
-    // Otherwise, the same jobs would be sent again at once and forever.
+    // Count this as a failure, or the same jobs would be sent again in a busy loop.
     if (jobs.every((job) => job === RELEASE)) return release(`${problem} and skipped every job`);
     const isUp = jobs.some((job) => job === ACK || job.kind === "nack" && (job.isDead || job.delayMs !== undefined));
-    return isUp ? { jobs, health: "up", problem: null } : { jobs, health: "failing", problem: "The jobs are failing" };
+    return isUp
+      ? { jobs, health: "up", problem: null }
+      : { jobs, health: "failing", problem: "The handler fails for every job" };
   }
   if (status < 300) return { jobs: ids.map(() => ACK), health: "up", problem: null };
   if (status === 410) return { ...release(`${problem}, so the queue was paused`), isGone: true };
@@ -88,8 +93,8 @@ function parseMultiStatus(body: Uint8Array | null, ids: readonly string[]): JobO
 function parseFailure(failure: unknown): readonly [id: unknown, JobOutcome | null] {
   const { id, delayMs, deadLetter = false, reason = "The handler failed", ...unknown } = Object(failure);
   const isValid = Object.keys(unknown).length === 0 && typeof deadLetter === "boolean" &&
-    typeof reason === "string" && reason.isWellFormed() && utf8Bytes(reason) <= PUSH_LIMITS.reasonBytesMax &&
-    (delayMs === undefined || Number.isInteger(delayMs) && delayMs >= 0 && delayMs <= PUSH_LIMITS.delayMsMax);
+    typeof reason === "string" && reason.isWellFormed() && utf8Bytes(reason) <= LIMITS.nackReasonBytesMax &&
+    (delayMs === undefined || Number.isInteger(delayMs) && delayMs >= 0 && delayMs <= LIMITS.leaseMsMax);
   if (!isValid) return [id, null];
   return [id, { kind: "nack", reason, isDead: deadLetter, ...(delayMs === undefined ? {} : { delayMs }) }];
 }

@@ -5,6 +5,7 @@
 import { decodeUtf8 } from "../../../bytes/utf8.ts";
 import { isIdentity } from "../../../security/identity.ts";
 import { isCount, parseJson } from "./lease_records.ts";
+import { isPushSettings } from "./push_settings.ts";
 import { MODE_OF_ORDERING, type QueueSettings, type StoredQueue } from "./queue_settings.ts";
 import type { QueueRecord } from "./types.ts";
 
@@ -39,13 +40,16 @@ export function isStoredQueue(value: unknown): value is StoredQueue {
 }
 
 function isSettings(value: unknown): value is QueueSettings {
-  const { topics, ordering, visibilityTimeoutMs, maxAttempts, backoff, start, retainUnfinished } = fieldsOf(value);
+  const { topics, ordering, visibilityTimeoutMs, maxAttempts, backoff, start, retainUnfinished, push } = fieldsOf(
+    value,
+  );
   const { initialMs, maxMs } = fieldsOf(backoff);
   return Array.isArray(topics) && topics.every((topic) => typeof topic === "string") &&
     typeof ordering === "string" && Object.hasOwn(MODE_OF_ORDERING, ordering) &&
     isCount(visibilityTimeoutMs) && (maxAttempts === null || isCount(maxAttempts)) &&
     isCount(initialMs) && isCount(maxMs) &&
-    (start === "earliest" || start === "latest") && typeof retainUnfinished === "boolean";
+    (start === "earliest" || start === "latest") && typeof retainUnfinished === "boolean" &&
+    (push === undefined || isPushSettings(push));
 }
 
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {

@@ -1,5 +1,6 @@
 /** The durable settings of a queue. They are one record in the group's partition of `__consumer_offsets`. */
 import type { Identity } from "../../../security/identity.ts";
+import type { PushSettings } from "./push_settings.ts";
 import type { LeaseMode } from "./types.ts";
 
 /**
@@ -26,6 +27,8 @@ export interface QueueSettings {
   readonly start: "earliest" | "latest";
   /** Whether time-based retention keeps the records that the group has not finished. */
   readonly retainUnfinished: boolean;
+  /** Makes the broker send the jobs to an HTTP endpoint. */
+  readonly push?: PushSettings | undefined;
 }
 
 /** The timeout and the attempts are the defaults of Kafka's share groups. */

@@ -43,7 +43,8 @@ export async function readStatus(queue: QueueHandle): Promise<QueueStatus | null
     measure(queue, leases, topic, byTopic.get(topic) ?? [], byTopic.get(deadLetterTopic(topic, groupId))?.[0])
   );
   const problem = problemOf(queue, leases, targets);
-  const { settings = null, owner = null, isPaused = false } = leases.queue ?? {};
+  const { settings: stored = null, owner = null, isPaused = false } = leases.queue ?? {};
+  const settings = stored?.push === undefined ? stored : { ...stored, push: { ...stored.push, secrets: [] } };
   const ages = await queue.options.leaderLagsMs(measured.flatMap(({ oldest }) => oldest));
   const topics = measured.map(({ depth, oldest }): TopicDepth => {
     const known = ages.splice(0, oldest.length).filter((age) => age !== null);
