@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
-import type { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
+import type { ConnectionShares, ConnectionSlot } from "../../src/base/connection_shares.ts";
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
 import type { TimeoutQueue } from "./timeout_queue.ts";
 import type { HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
@@ -35,7 +35,7 @@ export interface ConnectionHost {
   readonly headDeadlines: TimeoutQueue;
   readonly idleDeadlines: TimeoutQueue;
   /** Null if clients need no credentials. */
-  readonly unauthenticated: UnauthenticatedPool | null;
+  readonly shares: ConnectionShares | null;
   readonly handler: Handler;
   readonly options: HttpServerOptions;
   isStopping(): boolean;
@@ -53,7 +53,7 @@ export class HttpConnection {
   readonly #host: ConnectionHost;
   readonly #peer: string;
   readonly #tls: TlsPeer | null;
-  readonly #leavePool: () => void;
+  readonly #slot: ConnectionSlot | undefined;
   /** Pipelined requests waiting for the in-flight request to complete. */
   readonly #waiting: Exchange[] = [];
   #inFlight: Exchange | null = null;
@@ -68,7 +68,7 @@ export class HttpConnection {
     this.#tls = tls;
     this.#host = host;
     this.#peer = formatAddress({ host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 });
-    this.#leavePool = host.unauthenticated?.add(this.#peer, () => socket.destroy()) ?? (() => {});
+    this.#slot = host.shares?.add(this.#peer, () => socket.destroy());
     socket.on("error", () => {});
     socket.once("close", () => this.#onClose());
     if (tls === null) return;
@@ -204,7 +204,7 @@ export class HttpConnection {
         peer: this.#peer,
         tls: this.#tls,
         keepOpen: () => this.#keepOpen(),
-        onAuthenticated: this.#leavePool,
+        onAuthenticated: (owner) => this.#slot?.onAuthenticated(owner),
         readBody: (onBytes) => readBody(incoming, { deadlines, bodyBytesMax, bodyMsMax }, onBytes),
       });
     } catch {
@@ -234,7 +234,7 @@ export class HttpConnection {
   /** Aborts the work for this connection. */
   #onClose(): void {
     const reason = disconnected();
-    this.#leavePool();
+    this.#slot?.onClosed();
     this.#cancelHeadTimeout();
     this.#abort?.abort(reason);
     this.#stream?.cancel(reason).catch(() => {});

@@ -5,6 +5,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import { ConnectionShares } from "../../src/base/connection_shares.ts";
 import { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 import { TimeoutQueue } from "./timeout_queue.ts";
@@ -107,9 +108,11 @@ function serve(server: Server, { listener, peers, clock, handler, options }: Ser
   let isStopping = false;
   let onDrained: (() => void) | null = null;
   const { unauthenticatedConnectionsMax: poolSize } = options;
+  const unauthenticated = poolSize === undefined ? null : new UnauthenticatedPool(poolSize);
   const shared = {
     clock,
-    unauthenticated: poolSize === undefined ? null : new UnauthenticatedPool(poolSize),
+    unauthenticated,
+    shares: unauthenticated && new ConnectionShares(options.connectionsMax, unauthenticated),
     bodyDeadlines: new TimeoutQueue(clock, options.bodyMsMax),
     headDeadlines: new TimeoutQueue(clock, options.headerMsMax),
     idleDeadlines: new TimeoutQueue(clock, options.idleMsMax),

@@ -191,7 +191,7 @@ function contextFor(
   const certificateName = context.tls?.certificateName ?? null;
   if (route.isPublic === true && authorization === null && certificateName === null) return app;
   const accept = (broker: BrokerApi): HttpAppContext => {
-    context.onAuthenticated?.();
+    context.onAuthenticated?.(ownerOfClient(broker));
     return { ...app, broker };
   };
   const reject = (thrown: unknown): HttpAppContext => {

@@ -1,3 +1,4 @@
+import type { Owner } from "../base/fair_share.ts";
 import type { Address, Listener } from "./network.ts";
 import type { ServerIdentity, TlsPeer } from "./tls.ts";
 
@@ -9,8 +10,8 @@ export interface RequestContext {
   readonly tls: TlsPeer | null;
   /** Marks the request as a long poll or stream, which may stay open longer than an ordinary request. */
   keepOpen(): void;
-  /** Removes the connection from the pool of unauthenticated connections. Absent if the listener has no such pool. */
-  onAuthenticated?(): void;
+  /** Moves the connection from the unauthenticated pool to the share of `owner`. Absent if the listener has no such pool. */
+  onAuthenticated?(owner: Owner): void;
   /**
    * Reads the complete body, which may be empty. Call it at most once per request. The body is not available through
    * `Request`, because a web stream would dominate the cost of a request.

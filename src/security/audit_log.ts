@@ -24,7 +24,7 @@ export interface Origin {
 export const AUDIT_EVENTS = ["authenticated", "authentication_failed", "throttled", "denied", "changed"] as const;
 export type AuditEvent = typeof AUDIT_EVENTS[number];
 
-/** The machine-readable part of an event. Log pipelines depend on the names, which docs/security.md lists. */
+/** The machine-readable part of an event. Log pipelines depend on the names, which docs/audit-log.md lists. */
 export type AuditFields = Readonly<Record<string, string | number>>;
 
 export type AuditSink = (level: "info" | "warn", message: string, fields: AuditFields) => void;

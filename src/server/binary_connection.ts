@@ -134,10 +134,14 @@ export class BinaryConnection {
   #unauthenticatedBytes = 0;
   #hasAuthenticated = false;
   readonly #openedMs: number;
-  readonly #onAuthenticated: () => void;
+  readonly #onAuthenticated: (owner: Owner) => void;
 
   /** `onAuthenticated` is called, possibly more than once, after the client has presented valid credentials. */
-  constructor(connection: Connection, options: BinaryConnectionOptions, onAuthenticated: () => void = () => {}) {
+  constructor(
+    connection: Connection,
+    options: BinaryConnectionOptions,
+    onAuthenticated: (owner: Owner) => void = () => {},
+  ) {
     this.#onAuthenticated = onAuthenticated;
     this.#connection = connection;
     this.#options = options;
@@ -227,7 +231,7 @@ export class BinaryConnection {
     if (this.#hasAuthenticated || this.#isClosed || this.#isUnauthenticated()) return;
     this.#hasAuthenticated = true;
     this.#share.setOwner(session.owner ?? null);
-    this.#onAuthenticated();
+    this.#onAuthenticated(session.owner ?? null);
   }
 
   /** Aborts the connection and returns true if `bytes` exceeds the limit for unauthenticated clients. */

@@ -1,3 +1,4 @@
+import { ConnectionShares } from "../base/connection_shares.ts";
 import { LIMITS } from "../base/limits.ts";
 import { UnauthenticatedPool } from "../base/unauthenticated_pool.ts";
 import type { Cancel } from "../platform/clock.ts";
@@ -51,6 +52,7 @@ export class BinaryListener {
     const countOf = new Map<string, number>();
     const { connectionsMax, connectionsPerIpMax, unauthenticatedConnectionsMax } = { ...LIMITS, ...options };
     const unauthenticated = new UnauthenticatedPool(unauthenticatedConnectionsMax);
+    const shares = new ConnectionShares(connectionsMax, unauthenticated);
     let warnedMs = -Infinity;
     const evict = (served: BinaryConnection): void => {
       served.evict();
@@ -71,11 +73,11 @@ export class BinaryListener {
         return;
       }
       isRejecting = false;
-      const leavePool = options.authRequired ? unauthenticated.add(connection.peer, () => evict(served)) : () => {};
-      const served: BinaryConnection = new BinaryConnection(connection, options, leavePool);
+      const slot = options.authRequired ? shares.add(connection.peer, () => evict(served)) : null;
+      const served: BinaryConnection = new BinaryConnection(connection, options, slot?.onAuthenticated);
       countOf.set(address, count + 1);
       const run = served.run().then(() => {
-        leavePool();
+        slot?.onClosed();
         connections.delete(served);
         const left = countOf.get(address)! - 1;
         if (left > 0) countOf.set(address, left);

@@ -1,3 +1,4 @@
+import type { Owner } from "../base/fair_share.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
@@ -17,7 +18,7 @@ export interface GrpcConnectionOptions {
   readonly share: BudgetShare;
   readonly openSession: (hooks: GrpcSessionHooks, peer: string, tls: TlsPeer | null) => GrpcSession;
   /** Called after each read and before each write once a call has presented valid credentials. */
-  readonly onAuthenticated: () => void;
+  readonly onAuthenticated: (owner: Owner) => void;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
@@ -149,7 +150,7 @@ export class GrpcConnection {
   #limitAuthenticated(): void {
     if (this.#isClosed) return;
     const { share, onAuthenticated } = this.#options;
-    onAuthenticated();
+    onAuthenticated(this.#session.owner);
     share.setOwner(this.#session.owner);
     if (share.isOverdrawn) this.abort(OVERDRAWN_REASON, "warn");
   }
@@ -168,7 +169,7 @@ export class GrpcConnection {
         const slices = this.#session.take(WRITE_BYTES_MAX);
         if (slices.length === 0) break;
         // A signed token may have been verified since the last read.
-        if (!this.#session.isUnauthenticated) this.#options.onAuthenticated();
+        if (!this.#session.isUnauthenticated) this.#options.onAuthenticated(this.#session.owner);
         this.#writingBytes = slices.reduce((sum, slice) => sum + slice.length, 0);
         this.#hold();
         await this.#connection.write(slices);

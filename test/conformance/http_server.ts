@@ -512,7 +512,7 @@ export function describeHttpServer(name: string, server: HttpServerUnderTest): v
     scenario(
       "the oldest unauthenticated connection is evicted, and an authenticated one is not",
       (request, context) => {
-        if (request.url.endsWith("/login")) context.onAuthenticated?.();
+        if (request.url.endsWith("/login")) context.onAuthenticated?.(null);
         return new Response(`served ${new URL(request.url).pathname}`);
       },
       async (connect) => {

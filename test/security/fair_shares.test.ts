@@ -1,14 +1,20 @@
 /** While one principal exhausts its share of each table, another one must be able to use the broker normally. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
+import { ConnectionShares } from "../../src/base/connection_shares.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import { UnauthenticatedPool } from "../../src/base/unauthenticated_pool.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import { AdmissionControl } from "../../src/http/admission.ts";
 import { httpLimits } from "../../src/http/http_options.ts";
 import { PendingRecords } from "../../src/partitions/produce/pending_records.ts";
+import { FetchSessions, isFetchPlanError } from "../../src/protocols/kafka/fetch_sessions.ts";
+import type { FetchRequest } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { allowAll } from "../../src/security/authorizer.ts";
+import { currentPlatform } from "../adapters/current.ts";
 import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
+import { ManualClock } from "../manual_clock.ts";
 import { overrideLimits } from "../override_limits.ts";
 
 const RECORD = { key: new Uint8Array(1), value: new Uint8Array(1), headers: [] };
@@ -215,4 +221,39 @@ test("AdmissionControl gives one principal half of the HTTP requests, waits and 
     const admitted = Array.from({ length: 20 }, () => admit("mallory")).filter(Boolean).length;
     deepEqual([admitted, admit("shop"), admission.requestsInFlight + admission.waits], [share, true, share + 1]);
   }
+});
+
+test("FetchSessions gives one principal half of the sessions and partitions, and hides them from others", () => {
+  for (const limits of [{ sessionsMax: CAPACITY }, { partitionsMax: CAPACITY }]) {
+    const sessions = new FetchSessions({
+      clock: new ManualClock(),
+      random: currentPlatform({ memory: true }).random,
+      ...limits,
+    });
+    const plan = (owner: string, sessionId = 0, sessionEpoch = 0) => {
+      const topics = [{ topic: "a", topicId: "", partitions: [{ partition: 0 }] }];
+      const request = { sessionId, sessionEpoch, topics, forgottenTopicsData: [] } as unknown as FetchRequest;
+      const planned = sessions.plan(request, false, true, owner);
+      return isFetchPlanError(planned) ? null : planned.session;
+    };
+    equal(Array.from({ length: 20 }, () => plan("mallory")).filter(Boolean).length, CAPACITY / 2);
+    const session = plan("shop")!;
+    for (const epoch of [1, -1]) equal(plan("mallory", session.id, epoch), null);
+    equal(plan("shop", session.id, 1), session);
+  }
+});
+
+test("ConnectionShares keeps the connections above a principal's share evictable", () => {
+  const shares = new ConnectionShares(CAPACITY, new UnauthenticatedPool(2));
+  const open = new Set<string>();
+  const connect = (owner: string, at: number): void => {
+    const slot = shares.add(`10.0.0.1:${at}`, () => {
+      open.delete(`${owner} ${at}`);
+      slot.onClosed();
+    });
+    open.add(`${owner} ${at}`);
+    slot.onAuthenticated(owner);
+  };
+  for (let at = 0; at < 100; at += 1) connect(at === 50 ? "shop" : "mallory", at);
+  deepEqual([open.size, open.has("shop 50")], [CAPACITY / 2 + 1 + 2, true]);
 });

@@ -1,3 +1,4 @@
+import { FairShare, type Owner } from "../../base/fair_share.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -29,6 +30,8 @@ interface SessionPartition extends FetchTarget {
 /** An incremental fetch session (KIP-227). It caches a client's partitions so that requests need not repeat them. */
 export interface FetchSession {
   readonly id: number;
+  /** To any other owner, the session does not exist. */
+  readonly owner: Owner;
   /** Whether topics are identified by id. The first request of the session decides this. */
   readonly usesIds: boolean;
   /** In read order. A partition that returned records moves to the end, so that no partition is starved. */
@@ -69,16 +72,21 @@ const ID_MAX = 0x7fff_ffff;
 /**
  * The broker's fetch session cache. Sessions are not tied to a connection, so a client can continue its session after
  * reconnecting. When the cache is full, a new session evicts idle ones. If none has been idle long enough, no session
- * is created and the client falls back to full fetch requests.
+ * is created and the client falls back to full fetch requests. The same applies when an owner has used its share.
  */
 export class FetchSessions {
   /** Ordered from least to most recently used. */
   readonly #sessions = new Map<number, FetchSession>();
   readonly #options: FetchSessionsOptions;
-  #partitionCount = 0;
+  readonly #sessionShare: FairShare;
+  readonly #partitionShare: FairShare;
 
   constructor(options: FetchSessionsOptions) {
+    const { sessionsMax = LIMITS.kafkaFetchSessionsMax, partitionsMax = LIMITS.kafkaFetchSessionPartitionsMax } =
+      options;
     this.#options = options;
+    this.#sessionShare = new FairShare(sessionsMax, "fetch sessions");
+    this.#partitionShare = new FairShare(partitionsMax, "partitions in fetch sessions");
   }
 
   get sessionCount(): number {
@@ -86,23 +94,23 @@ export class FetchSessions {
   }
 
   get partitionCount(): number {
-    return this.#partitionCount;
+    return this.#partitionShare.used;
   }
 
   /**
    * Resolves the partitions to read, and creates, updates or closes the request's session. A session outlives its
    * connection, so a request gets none unless `mayCache`: the caller must be authorized for all of its topics.
    */
-  plan(request: FetchRequest, usesIds: boolean, mayCache: boolean): FetchPlan | FetchPlanError {
+  plan(request: FetchRequest, usesIds: boolean, mayCache: boolean, owner: Owner): FetchPlan | FetchPlanError {
     const { sessionId, sessionEpoch } = request;
+    const found = this.#sessions.get(sessionId);
+    const session = found?.owner === owner ? found : undefined;
     if (sessionEpoch === EPOCH_FINAL || sessionEpoch === EPOCH_INITIAL) {
-      const previous = this.#sessions.get(sessionId);
-      if (previous !== undefined) this.#remove(previous);
+      if (session !== undefined) this.#remove(session);
       const targets = targetsOf(request);
-      const session = sessionEpoch === EPOCH_INITIAL && mayCache ? this.#open(targets, usesIds) : null;
-      return { session, isIncremental: false, targets };
+      const opened = sessionEpoch === EPOCH_INITIAL && mayCache ? this.#open(targets, usesIds, owner) : null;
+      return { session: opened, isIncremental: false, targets };
     }
-    const session = this.#sessions.get(sessionId);
     if (session === undefined) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
     if (session.usesIds !== usesIds) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_TOPIC_ID_ERROR };
     if (session.epoch !== sessionEpoch) return { errorCode: KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH };
@@ -122,8 +130,10 @@ export class FetchSessions {
       const key = keyOf(target.topic, target.topicId, target.requested.partition);
       session.partitions.set(key, { ...target, lastSent: session.partitions.get(key)?.lastSent ?? unsentOffsets() });
     }
-    this.#partitionCount += session.partitions.size - before;
-    if (!mayCache || session.partitions.size === 0 || this.#partitionCount > this.#partitionsMax) {
+    const added = session.partitions.size - before;
+    const fits = added <= this.#partitionShare.available(session.owner);
+    this.#partitionShare.add(session.owner, added);
+    if (!mayCache || session.partitions.size === 0 || !fits) {
       // Send a final full response and close the session.
       const targets = [...session.partitions.values()];
       this.#remove(session);
@@ -132,8 +142,8 @@ export class FetchSessions {
     return { session, isIncremental: true, targets: [...session.partitions.values()] };
   }
 
-  #open(targets: readonly FetchTarget[], usesIds: boolean): FetchSession | null {
-    if (targets.length === 0 || !this.#evictToFit(targets.length)) return null;
+  #open(targets: readonly FetchTarget[], usesIds: boolean, owner: Owner): FetchSession | null {
+    if (targets.length === 0 || !this.#evictToFit(targets.length, owner)) return null;
     const partitions = new Map<string, SessionPartition>();
     for (const target of targets) {
       partitions.set(keyOf(target.topic, target.topicId, target.requested.partition), {
@@ -142,19 +152,20 @@ export class FetchSessions {
       });
     }
     const lastUsedMs = this.#options.clock.monotonicMs();
-    const session = { id: this.#newId(), usesIds, partitions, epoch: 1, lastUsedMs };
+    const session = { id: this.#newId(), owner, usesIds, partitions, epoch: 1, lastUsedMs };
     this.#sessions.set(session.id, session);
-    this.#partitionCount += partitions.size;
+    this.#sessionShare.add(owner);
+    this.#partitionShare.add(owner, partitions.size);
     return session;
   }
 
   /**
    * Evicts idle sessions, least recently used first, until a new session of this size fits. Returns whether it does.
    */
-  #evictToFit(partitions: number): boolean {
-    const { sessionsMax = LIMITS.kafkaFetchSessionsMax, clock } = this.#options;
+  #evictToFit(partitions: number, owner: Owner): boolean {
+    const { clock } = this.#options;
     const isFull = (): boolean =>
-      this.#sessions.size >= sessionsMax || this.#partitionCount + partitions > this.#partitionsMax;
+      this.#sessionShare.available(owner) === 0 || partitions > this.#partitionShare.available(owner);
     const usedBeforeMs = clock.monotonicMs() - LIMITS.kafkaFetchSessionEvictionMsMin;
     for (const session of this.#sessions.values()) {
       if (!isFull() || session.lastUsedMs > usedBeforeMs) break;
@@ -163,12 +174,10 @@ export class FetchSessions {
     return !isFull();
   }
 
-  get #partitionsMax(): number {
-    return this.#options.partitionsMax ?? LIMITS.kafkaFetchSessionPartitionsMax;
-  }
-
   #remove(session: FetchSession): void {
-    if (this.#sessions.delete(session.id)) this.#partitionCount -= session.partitions.size;
+    if (!this.#sessions.delete(session.id)) return;
+    this.#sessionShare.release(session.owner);
+    this.#partitionShare.release(session.owner, session.partitions.size);
   }
 
   /** Ids are random, so that an id issued before a broker restart is unlikely to match another client's session. */

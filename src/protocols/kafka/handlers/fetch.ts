@@ -1,4 +1,5 @@
 import { LIMITS } from "../../../base/limits.ts";
+import { ownerOfClient } from "../../../broker/dispatcher.ts";
 import type { FetchedPartition, FetchPartition } from "../../../partitions/types.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
 import { type ApiError, toApiError } from "../errors.ts";
@@ -70,7 +71,12 @@ function planOf(
       broker.security.allowed(["read"], "topic", name).length > 0;
   };
   if (fetchSessions !== undefined) {
-    return fetchSessions.plan(request, usesIds, request.sessionEpoch !== -1 && request.topics.every(mayCache));
+    return fetchSessions.plan(
+      request,
+      usesIds,
+      request.sessionEpoch !== -1 && request.topics.every(mayCache),
+      ownerOfClient(broker),
+    );
   }
   if (!EPOCHS_WITHOUT_SESSION.has(request.sessionEpoch)) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
   return { session: null, isIncremental: false, targets: targetsOf(request) };
