@@ -502,6 +502,8 @@ export const LIMITS = {
   /** Retry delay after a failed move to the dead-letter topic. It doubles from the first value to the second. */
   deadLetterRetryMsMin: 250,
   deadLetterRetryMs: 10_000,
+  /** Queues per /metrics response. Each has about a dozen series, and asks the leaders of its partitions. */
+  metricsQueuesMax: 1_000,
   /** Lag series per /metrics response. A separate series counts the omitted ones. */
   metricsLagSeriesMax: 10_000,
   /** Node history: one sample every two seconds for an hour, a few hundred bytes each. */

@@ -49,7 +49,7 @@ import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { GROUP_OPERATIONS } from "./operations/groups.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
-import { LEASE_OPERATIONS } from "./operations/queues.ts";
+import { LEASE_OPERATIONS, retainedOffsets } from "./operations/queues.ts";
 import { RECORD_OPERATIONS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
@@ -160,11 +160,8 @@ export class BrokerNode {
     this.push = this.#createPushService();
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
-      topics,
-      lsm: lsmStore,
-      counters,
-      settings,
-      onError,
+      ...{ topics, lsm: lsmStore, counters, settings, onError },
+      retainedOffsets: (topic) => retainedOffsets(this, topic),
     });
 
     const view = member?.view;

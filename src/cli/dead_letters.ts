@@ -6,15 +6,18 @@ import { PartitionReader } from "../client/native/partition_reader.ts";
 import type { StoredRecord } from "../records/record.ts";
 import { counted, type Output, writeTable } from "./output.ts";
 
-// Implements `sentinel groups dead-letters` and `sentinel groups retry`.
+// Implements `sentinel groups dead-letters`, `redrive` and `purge`.
 
 const LISTED_MAX = 1_000;
 const VALUE_CHARS = 60;
 
-/** Returns `topic` if given, otherwise all topics for which the group has committed offsets. */
-async function topicsOf(client: NativeClient, group: string, topic: string | undefined): Promise<readonly string[]> {
-  if (topic !== undefined) return [topic];
-  return [...new Set((await client.groups.committed(group)).map((each) => each.topic))].sort();
+/** Returns the queue's topics, or only `named`. Fails if the group does not exist or does not consume that topic. */
+async function topicsOf(client: NativeClient, group: string, named: string | undefined) {
+  const queue = await client.groups.describeQueue(group);
+  if (queue === null) throw new SentinelError("unknown_group", `Group ${group} does not exist or is not a queue`);
+  const topics = queue.topics.filter(({ topic }) => named === undefined || topic === named);
+  if (named === undefined || topics.length > 0) return topics;
+  throw new SentinelError("unknown_topic", `Group ${group} does not consume topic ${named}`);
 }
 
 export async function listDeadLetters(
@@ -23,11 +26,11 @@ export async function listDeadLetters(
   group: string,
   named: string | undefined,
 ): Promise<void> {
-  const rows = [["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "KEY", "VALUE"]];
+  const rows = [["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "REASON", "KEY", "VALUE"]];
   const truncationNotices: string[] = [];
-  for (const topic of await topicsOf(client, group, named)) {
+  for (const { topic, deadLettersFrom } of await topicsOf(client, group, named)) {
     const name = deadLetterTopic(topic, group);
-    const letters = await readLetters(client, name, LISTED_MAX + 1 - rows.length);
+    const letters = await readLetters(client, name, deadLettersFrom, LISTED_MAX + 1 - rows.length);
     rows.push(...letters.records.map((record) => [topic, ...rowOf(record)]));
     if (letters.left > 0) truncationNotices.push(`  and ${letters.left} more: sentinel consume ${name}`);
   }
@@ -35,25 +38,27 @@ export async function listDeadLetters(
   for (const line of truncationNotices) output.line(line);
 }
 
-export async function retryDeadLetters(
+export async function changeDeadLetters(
   output: Output,
   client: NativeClient,
+  action: "redrive" | "purge",
   group: string,
   named: string | undefined,
 ): Promise<void> {
-  for (const topic of await topicsOf(client, group, named)) {
-    const count = await client.groups.retryDeadLetters(group, topic);
-    output.line(`✓ Requeued ${counted(count, "record")} to ${topic}`);
+  for (const { topic } of await topicsOf(client, group, named)) {
+    const count = await client.groups[`${action}DeadLetters`](group, topic);
+    output.line(`✓ ${action === "redrive" ? "Redrove" : "Purged"} ${counted(count, "dead letter")} of ${topic}`);
   }
 }
 
 async function readLetters(
   client: NativeClient,
   topic: string,
+  from: number,
   recordsMax: number,
 ): Promise<{ readonly records: readonly StoredRecord[]; readonly left: number }> {
   try {
-    const next = (await client.offsets(topic, 0, "earliest")).offset;
+    const next = Math.max(from, (await client.offsets(topic, 0, "earliest")).offset);
     const end = (await client.offsets(topic, 0, "latest")).offset;
     const reader = new PartitionReader(client, { topic, partition: 0, next, end });
     const records: StoredRecord[] = [];
@@ -72,10 +77,9 @@ async function readLetters(
 
 function rowOf({ key, value, headers }: StoredRecord): string[] {
   const headerValue = (name: string): string => {
-    const header = headers.findLast((each) => each.key === `dead-letter-${name}`);
-    return header?.value == null ? "-" : decodeUtf8Leniently(header.value);
+    return preview(headers.findLast((each) => each.key === `dead-letter-${name}`)?.value ?? null);
   };
-  return [headerValue("partition"), headerValue("offset"), headerValue("attempts"), preview(key), preview(value)];
+  return [...["partition", "offset", "attempts", "reason"].map(headerValue), preview(key), preview(value)];
 }
 
 /** Formats arbitrary bytes as one short line without control characters. */

@@ -1,7 +1,7 @@
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import type { DescribeGroupReply } from "../protocols/native/wire/group_messages.ts";
+import type { DescribeGroupReply, DescribeQueueReply } from "../protocols/native/wire/group_messages.ts";
 import { z } from "zod";
 import { clientFlags, CONNECTION, partitionNumber } from "./client_flags.ts";
 import {
@@ -14,7 +14,7 @@ import {
   type Subcommands,
   usageError,
 } from "./command.ts";
-import { listDeadLetters, retryDeadLetters } from "./dead_letters.ts";
+import { changeDeadLetters, listDeadLetters } from "./dead_letters.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 import { isoTime, writeTable } from "./output.ts";
 import { parseStart, resolveStart, type Start } from "../client/native/start_offset.ts";
@@ -25,7 +25,7 @@ const groupsFlags = () =>
     topic: flag(text().optional(), {
       valueName: "TOPIC",
       environment: "SENTINEL_GROUP_TOPIC",
-      help: "(reset) Topic whose offsets to reset; (dead-letters, retry) Only this topic",
+      help: "(reset) Topic whose offsets to reset; (dead-letters, redrive, purge) Only this topic",
     }),
     partition: flag(partitionNumber.optional(), {
       valueName: "N",
@@ -36,6 +36,10 @@ const groupsFlags = () =>
       valueName: "WHERE",
       help: "(reset) New offset: a number, earliest, latest, or @MS for the first record at or after a Unix time in ms",
     }),
+    create: flag(trueOrFalse().default(false), {
+      environment: "SENTINEL_GROUP_CREATE",
+      help: "(reset) Create the group if it does not exist",
+    }),
     dryRun: flag(trueOrFalse().default(false), { help: "(reset) Print the new offsets without committing them" }),
   });
 
@@ -44,25 +48,31 @@ const SUBCOMMANDS: Subcommands<z.output<ReturnType<typeof groupsFlags>>> = {
     "": CONNECTION,
     list: CONNECTION,
     describe: CONNECTION,
-    reset: [...CONNECTION, "topic", "partition", "to", "dryRun"],
+    reset: [...CONNECTION, "topic", "partition", "to", "create", "dryRun"],
     delete: CONNECTION,
     "dead-letters": [...CONNECTION, "topic"],
-    retry: [...CONNECTION, "topic"],
+    redrive: [...CONNECTION, "topic"],
+    purge: [...CONNECTION, "topic"],
+    pause: CONNECTION,
+    resume: CONNECTION,
   },
 };
 
-const HELP = `Manage consumer groups.
+const HELP = `Manage consumer groups and queues.
 
 Usage:
   sentinel groups [command] [flags]
 
 Commands:
   list                 List consumer groups (default)
-  describe GROUP       Show committed offsets, lag and members
+  describe GROUP       Show committed offsets, lag and members, and the depth of a queue
   reset GROUP          Reset the committed offsets of a group that has no active members
-  delete GROUP         Delete a group and its committed offsets
-  dead-letters GROUP   List the records that the group's HTTP workers failed to process
-  retry GROUP          Append the dead-lettered records to their original topics again
+  delete GROUP         Delete a group, its committed offsets and its queue settings
+  dead-letters GROUP   List the jobs that a queue's workers failed to process
+  redrive GROUP        Deliver the dead letters to this group again
+  purge GROUP          Discard the dead letters
+  pause GROUP          Stop delivering the jobs of a queue
+  resume GROUP         Resume a paused queue
 
 Examples:
   sentinel groups describe report
@@ -70,7 +80,7 @@ Examples:
 
 type GroupsFlags = z.output<ReturnType<typeof groupsFlags>>;
 
-const ACTIONS = ["list", "describe", "reset", "delete", "dead-letters", "retry"] as const;
+const ACTIONS = ["list", "describe", "reset", "delete", "dead-letters", "redrive", "purge", "pause", "resume"] as const;
 type Action = typeof ACTIONS[number];
 
 const FAILURES: Readonly<Record<Action, string>> = {
@@ -79,7 +89,10 @@ const FAILURES: Readonly<Record<Action, string>> = {
   reset: "Failed to reset group",
   delete: "Failed to delete group",
   "dead-letters": "Failed to list dead letters",
-  retry: "Failed to retry dead letters",
+  redrive: "Failed to redrive dead letters",
+  purge: "Failed to purge dead letters",
+  pause: "Failed to pause group",
+  resume: "Failed to resume group",
 };
 
 export const groupsCommand: Command = { name: "groups", summary: "Manage consumer groups", run };
@@ -150,8 +163,14 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
       return;
     case "dead-letters":
       return await listDeadLetters(output, client, group, request.values.topic);
-    case "retry":
-      return await retryDeadLetters(output, client, group, request.values.topic);
+    case "redrive":
+    case "purge":
+      return await changeDeadLetters(output, client, action, group, request.values.topic);
+    case "pause":
+    case "resume":
+      await client.groups.setPaused(group, action === "pause");
+      output.line(`✓ ${action === "pause" ? "Paused" : "Resumed"} group ${group}`);
+      return;
   }
 }
 
@@ -193,7 +212,29 @@ async function describe({ output }: CommandContext, client: NativeClient, group:
     rows.push(["-", "-", "-", "-", "-", "-", member.memberId, member.clientHost, member.clientId]);
   }
   writeTable(output, rows);
+  const queue = description.isQueue ? await client.groups.describeQueue(group) : null;
+  if (queue !== null) writeQueue(output, queue);
   if (description.leases.length > 0) writeLeases(output, description);
+}
+
+function writeQueue(output: CommandContext["output"], queue: NonNullable<DescribeQueueReply["queue"]>): void {
+  const { settings, owner, paused, problem, topics } = queue;
+  const facts = settings === null ? ["no settings"] : [
+    `ordering ${settings.ordering}`,
+    `visibility timeout ${settings.visibilityTimeoutMs} ms`,
+    `${settings.maxAttempts ?? "unlimited"} attempts`,
+  ];
+  output.line("");
+  output.line(
+    `Queue (${[...paused ? ["paused"] : [], ...facts, ...owner === null ? [] : [`owner ${owner}`]].join(", ")})`,
+  );
+  const rows = topics.map(({ topic, ready, inFlight, delayed, dead, expired, oldestReadyMs }) => [
+    topic,
+    ...[ready, inFlight, delayed, dead, expired].map(String),
+    ready === 0 || oldestReadyMs === null ? "-" : `${Math.round(oldestReadyMs / 1_000)}s`,
+  ]);
+  writeTable(output, [["TOPIC", "READY", "IN-FLIGHT", "DELAYED", "DEAD", "EXPIRED", "OLDEST-READY"], ...rows]);
+  if (problem !== null) output.line(`Problem: ${problem}`);
 }
 
 /** Prints the leases of HTTP workers that are active or were never acknowledged. */
@@ -224,6 +265,9 @@ async function reset({ output }: CommandContext, client: NativeClient, request: 
     throw new SentinelError("unknown_partition", `Partition ${values.partition} does not exist (topic ${topic})`);
   }
   const listed = (await client.groups.list()).find((each) => each.group === group);
+  if (listed === undefined && !values.create) {
+    throw new SentinelError("unknown_group", `Group ${group} does not exist. Check its name, or pass --create`);
+  }
   if (listed !== undefined && listed.state !== "Empty") {
     throw new SentinelError("group_not_empty", `Group ${group} has active members (${listed.state}). Stop them first`);
   }

@@ -75,6 +75,8 @@ export class LocalReplica implements Replica, LogListener {
   readonly #join: NonNullable<LocalReplicaOptions["join"]>;
   #policy: CommitPolicy;
   #settings: ReplicaSettings;
+  /** 0 until the group coordinators have reported it. */
+  #retainedFrom: Offset = 0;
   /** Unacknowledged appends, in offset order. */
   #waiters: Waiter[] = [];
   #capacityWaiters: Waiter[] = [];
@@ -129,6 +131,11 @@ export class LocalReplica implements Replica, LogListener {
 
   #visibleEnd(offset: Offset): Offset {
     return Math.max(this.#log.visibleEnd(offset), this.localStartOffset, this.startOffset);
+  }
+
+  /** Time-based retention keeps the records from this offset on, because a queue has not finished them. */
+  get retainedFrom(): Offset {
+    return this.#settings.retainsUnfinished === true ? this.#retainedFrom : Infinity;
   }
 
   /** The retention of the entire log, including its remote part. */
@@ -330,9 +337,10 @@ export class LocalReplica implements Replica, LogListener {
 
   /**
    * Every replica expires its idle producers. Only the leader deletes segments; followers adopt its log start offset.
-   * Tiered segments are kept until they are uploaded.
+   * Tiered segments are kept until they are uploaded. If `retainedFrom` is omitted, its previous value applies.
    */
-  applyRetention(nowMs: TimestampMs): Promise<number> {
+  applyRetention(nowMs: TimestampMs, retainedFrom = this.#retainedFrom): Promise<number> {
+    this.#retainedFrom = this.isLeader ? retainedFrom : 0;
     if (!this.isLeader) {
       this.#log.producers.expire(this.#clock.monotonicMs());
       return Promise.resolve(0);
@@ -342,7 +350,7 @@ export class LocalReplica implements Replica, LogListener {
     return this.#log.applyRetention(nowMs, (offset) => {
       const isTiered = wasTiered || this.#settings.bucket !== undefined;
       return this.trimLocalBefore(isTiered ? Math.min(offset, this.remote?.endOffset ?? 0) : offset);
-    });
+    }, wasTiered ? Infinity : this.retainedFrom);
   }
 
   configure(settings: ReplicaSettings): void {

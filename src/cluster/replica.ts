@@ -25,6 +25,8 @@ export interface ReplicaSettings {
    * Set for tiered topics: the retention of the entire log. The retention in `log` then applies to the local disk only.
    */
   readonly bucket?: RetentionSettings;
+  /** `retention.unfinished.enable`: time-based retention needs the committed offsets of the topic's queues. */
+  readonly retainsUnfinished?: true;
 }
 
 /** An append that has been assigned offsets. */
@@ -154,7 +156,7 @@ export interface Replica {
   /** All producers that wrote here within `producerIdExpirationMs`. */
   producers(): readonly ProducerState[];
   trimBefore(offset: Offset): Promise<void>;
-  applyRetention(nowMs: TimestampMs): Promise<number>;
+  applyRetention(nowMs: TimestampMs, retainedFrom?: Offset): Promise<number>;
   /** Absent or null if the replica cannot be compacted. */
   readonly compaction?: ReplicaCompaction | null;
   /** Absent or null if the partition has no files of its own. */

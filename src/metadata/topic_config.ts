@@ -289,6 +289,7 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
     dedupWindowMs: number("dedup.window.ms"),
     replica: {
       durability: text("durability") as Durability,
+      ...(text("retention.unfinished.enable").toLowerCase() === "true" ? { retainsUnfinished: true } : {}),
       ...(isTiered({ config }) ? tieredLogSettings(log, number) : { log }),
     },
   };

@@ -3,6 +3,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { GroupLag } from "../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../coordinator/group/lag.ts";
+import type { QueueStatus } from "../coordinator/group/lease/leases_api.ts";
 import { gauge, gauges, type Labels } from "./prometheus_format.ts";
 
 /**
@@ -75,6 +76,7 @@ export interface GroupLags {
   readonly lagsMs: readonly (number | null)[];
   /** The number of rows omitted because of `metricsLagSeriesMax`. */
   readonly omitted: number;
+  readonly queues?: readonly QueueStatus[];
 }
 
 /** Reads only the first `metricsLagSeriesMax` rows, so every scrape omits the same rows and does no work for them. */
@@ -90,7 +92,8 @@ export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
     own.push(lag);
   }
   const rows = await withLeaderEndOffsets(broker, own);
-  return { rows, lagsMs: await groups.lagsMs(rows), omitted };
+  const queues = await groups.queues.ownStatuses(LIMITS.metricsQueuesMax);
+  return { rows, lagsMs: await groups.lagsMs(rows), omitted, queues };
 }
 
 export function groupFamilies({ rows, lagsMs, omitted }: GroupLags): string {
@@ -108,7 +111,7 @@ export function groupFamilies({ rows, lagsMs, omitted }: GroupLags): string {
   ) +
     gauges(
       "sentinel_group_lag",
-      "Consumer lag in records: the high watermark minus the committed offset",
+      "Consumer lag in records: the high watermark minus the committed offset. Excludes the finished jobs of a queue",
       labelled.map(({ labels, lag }) => [labels, lag.lag]),
     ) +
     gauges("sentinel_group_lag_seconds", "Consumer lag in seconds: the age of the oldest uncommitted record", seconds) +

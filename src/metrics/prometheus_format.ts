@@ -40,6 +40,13 @@ export function gauges(name: string, help: string, rows: readonly (readonly [Lab
   }\n`;
 }
 
+/** Like `gauges`, for counters. */
+export function counters(name: string, help: string, rows: readonly (readonly [Labels, number])[]): string {
+  if (rows.length === 0) return "";
+  const samples = rows.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}\n`);
+  return `${header(name, "counter", help)}${samples.join("")}\n`;
+}
+
 /** Renders one histogram per row, in seconds, or an empty string if there are no rows. */
 export function histograms(name: string, help: string, rows: readonly (readonly [Labels, LatencyHistogram])[]): string {
   if (rows.length === 0) return "";

@@ -10,6 +10,7 @@ import type { BrokerCounters } from "../partitions/types.ts";
 import { counter, family, gauge, histograms } from "./prometheus_format.ts";
 import { lsmFamilies, nodeFamilies, type NodeMetrics } from "./node_metrics.ts";
 import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_metrics.ts";
+import { queueFamilies } from "./queue_metrics.ts";
 import { clockFamilies, clusterFamilies, raftFamilies } from "./raft_metrics.ts";
 
 /** The groups of metrics that a scrape can select. `node` contains those with a fixed number of series. */
@@ -37,6 +38,7 @@ export function renderMetrics(
     (collectors.has("raft") ? raftFamilies(broker) : "") +
     (collectors.has("partitions") ? partitionFamilies(broker) : "") +
     (collectors.has("groups") && extra.groupLags !== undefined ? groupFamilies(extra.groupLags) : "") +
+    (collectors.has("groups") ? queueFamilies(extra.groupLags?.queues ?? []) : "") +
     (collectors.has("keys") ? keyIndexFamilies(broker) : "");
 }
 

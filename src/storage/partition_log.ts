@@ -562,7 +562,11 @@ export class PartitionLog implements OpenLog {
    * Deletes the segments that exceed the retention limits and returns the number of bytes freed. Also expires idle
    * producers. A caller can override `trim`, for example to advance the start offset of other replicas first.
    */
-  async applyRetention(nowMs: TimestampMs, trim = (offset: Offset) => this.trimBefore(offset)): Promise<number> {
+  async applyRetention(
+    nowMs: TimestampMs,
+    trim = (offset: Offset) => this.trimBefore(offset),
+    retainedFrom: Offset = Infinity,
+  ): Promise<number> {
     if (this.#failure !== null || this.#closing !== null || this.#reset !== null) return 0;
     this.producers.expire(this.clock.monotonicMs());
     if (this.visibleEnd(this.#committedOffset) === this.startOffset) return 0;
@@ -573,6 +577,7 @@ export class PartitionLog implements OpenLog {
       segments: storage.segments,
       startOffset: this.startOffset,
       upTo: Math.min(this.#committedOffset, this.#writtenOffset),
+      retainedFrom,
       maxTimestampOf: async (segment) => await storage.maxTimestampOf(segment),
       batchAt: async (offset) => (await this.read(offset, { maxBytes: 1, upTo: this.#committedOffset }))[0],
       seen: this.#seenSegments,

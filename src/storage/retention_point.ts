@@ -28,6 +28,8 @@ export interface RetainedLog<Kind extends RetainedSegment> {
   readonly startOffset: Offset;
   /** Segments that end above this offset are never deleted. */
   readonly upTo: Offset;
+  /** Segments that end above this offset are deleted only by the size limit, because a queue still needs them. */
+  readonly retainedFrom?: Offset;
   /** Returns the segment's max timestamp, -1 if its batches have none, or null if it is currently unknown. */
   maxTimestampOf(segment: Kind): Promise<TimestampMs | null>;
   /** Returns the batch that contains the offset, or the next batch. */
@@ -62,6 +64,7 @@ export async function retentionPoint<Kind extends RetainedSegment>(
     passedBytes += segment.sizeBytes;
     let isExpired = retentionBytes >= 0 && totalBytes >= retentionBytes;
     if (!isExpired) {
+      if (segment.endOffset > (log.retainedFrom ?? Infinity)) break;
       let newest = retentionMs < 0 ? null : await log.maxTimestampOf(segment);
       if (newest === -1) newest = await estimateTimestamp(log, segment);
       if (newest === null) break;

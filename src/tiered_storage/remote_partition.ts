@@ -330,7 +330,7 @@ export class RemotePartition implements RemoteLog {
    * kept.
    */
   async #retainedFrom(manifest: Manifest): Promise<Offset> {
-    const { replica: { retention }, storage } = this.#local;
+    const { replica: { retention, retainedFrom }, storage } = this.#local;
     const upTo = endOf(manifest);
     const pending = storage.segments.filter(({ endOffset }) => endOffset > upTo);
     const segments = [...manifest.segments, ...pending].map((segment, at, all) => {
@@ -345,6 +345,7 @@ export class RemotePartition implements RemoteLog {
       segments,
       startOffset: manifest.startOffset,
       upTo,
+      retainedFrom,
       seen: new Map(),
       maxTimestampOf: async ({ newest }) => newest,
       batchAt: async () => undefined,

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { runCli } from "../../src/cli/main.ts";
+import { until } from "../coordinator/group/lease/queue_fixture.ts";
 import { cli, noParts } from "./cli_run.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
@@ -69,6 +70,43 @@ test("groups lists, describes, resets and deletes groups", async () => {
     1,
     'Failed to describe group: unknown_group: Group "g": the group does not exist\n',
   ]);
+});
+
+test("groups reset creates a missing group only with --create", async () => {
+  await using opened = await open();
+  const { run } = opened;
+  await run("produce", "-topic", "t", "-message", "m");
+  const reset = ["groups", "reset", "typo", "-topic", "t", "-to", "latest"];
+  assert.match((await run(...reset)).errors, /Group typo does not exist/);
+  assert.equal((await run("groups")).out, "Groups:\n");
+  assert.equal((await run(...reset, "--create")).code, 0);
+});
+
+test("groups describes, pauses, redrives and purges a queue", async () => {
+  await using opened = await open();
+  const { run, broker } = opened;
+  const call = async (method: string, path: string, body: object) => {
+    const init = { method, body: JSON.stringify(body), headers: { "content-type": "application/json" } };
+    return await (await fetch(`${broker.http}/v1/groups/g${path}`, init)).json() as { leases: { lease: string }[] };
+  };
+  const failOne = async (): Promise<void> => {
+    const { leases } = await call("POST", "/leases", { topics: ["t"], wait: 25 });
+    await call("POST", "/ack", { nacks: [{ lease: leases[0]!.lease, reason: "SMTP 451" }] });
+    await until(async () => /SMTP 451 +- +m/.test((await run("groups", "dead-letters", "g")).out));
+  };
+  await run("produce", "-topic", "t", "-message", "m", "-partition", "0");
+  await call("PUT", "", { topics: ["t"], maxAttempts: 1 });
+  assert.equal((await run("groups", "pause", "g")).out, "✓ Paused group g\n");
+  assert.match(
+    (await run("groups", "describe", "g")).out,
+    /Queue \(paused, ordering none.*\nTOPIC +READY.*\nt +1 +0 +0 +0 +0 /,
+  );
+  await run("groups", "resume", "g");
+  await failOne();
+  assert.equal((await run("groups", "redrive", "g")).out, "✓ Redrove 1 dead letter of t\n");
+  await failOne();
+  assert.equal((await run("groups", "purge", "g")).out, "✓ Purged 1 dead letter of t\n");
+  assert.match((await run("groups", "redrive", "typo")).errors, /Group typo does not exist/);
 });
 
 test("groups and consume --group reject invalid arguments", async () => {

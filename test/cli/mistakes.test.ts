@@ -35,7 +35,7 @@ test("a subcommand rejects a flag that it does not use", async () => {
   for (
     const line of [
       "groups delete g --dry-run",
-      "groups retry g --dry-run",
+      "groups redrive g --dry-run",
       "groups delete g --topic orders",
       "quotas remove app --producer-byte-rate 1",
       "topics delete x --config a=b",

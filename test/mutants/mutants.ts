@@ -9,6 +9,7 @@ import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { PUSH_MUTANTS } from "./push_mutants.ts";
+import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
 import { TOKEN_MUTANTS } from "./token_mutants.ts";
@@ -278,5 +279,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICA_MUTANTS,
   ...PUSH_MUTANTS,
   ...EDGE_MUTANTS,
+  ...QUEUE_MUTANTS,
   ...TOKEN_MUTANTS,
 ];

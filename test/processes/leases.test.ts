@@ -54,7 +54,7 @@ for (const mode of ["ordered", "share"]) {
               broker = await startBroker({ dataPath: directory.path });
               // The lease survives the restart, and so does an acknowledgment whose response was lost.
               const [again] = (await curl(`${broker.http}/v1/groups/curl/ack`, { acks: [{ lease }] })).results;
-              assert.deepEqual(again, { ok: true });
+              assert.equal(again.ok, true, JSON.stringify(again));
             } else if (broker.hasExited) {
               broker = await startBroker({ dataPath: directory.path });
             }

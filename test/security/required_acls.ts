@@ -96,7 +96,11 @@ export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   describeGroup: ["describe group"],
   // AlterConfigs is required only if the group has queue settings.
   deleteGroup: ["alter_configs group", "delete group", "describe group"],
-  retryDeadLetters: ["read group", "read topic", "write topic"],
+  redriveDeadLetters: ["read group", "read topic", "write topic"],
+  purgeDeadLetters: ["read group", "read topic", "write topic"],
+  // The depth of a queue also needs Describe on its topics.
+  describeQueue: ["describe group"],
+  pauseQueue: ["alter_configs group"],
   getByKey: ["read topic"],
   authenticate: [],
   createToken: ["alter cluster"],

@@ -4,8 +4,9 @@
  */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
+import { type LeaseChange, parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
 import type { AcquiredLease } from "../../src/coordinator/group/lease/leases_api.ts";
+import { type Ordering, QUEUE_DEFAULTS } from "../../src/coordinator/group/lease/queue_settings.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { HALTED, unlessHalted } from "./broker_actions.ts";
 import { LEASE_GROUP, LEASE_TOPIC } from "./lease_model.ts";
@@ -13,17 +14,18 @@ import { recordError } from "./outcomes.ts";
 import type { World } from "./world.ts";
 
 const VALUE = new TextEncoder().encode("work");
+const BACKOFF = { initialMs: 50, maxMs: 400 };
 
 export class LeaseActor {
   readonly #world: World;
   readonly #name: string;
-  readonly #mode: LeaseMode;
+  readonly #ordering: Ordering;
 
   constructor(world: World, index: number) {
     this.#world = world;
     this.#name = `worker${index}`;
-    // All workers of a group must use the same mode.
-    this.#mode = world.random.stream("lease mode").pick(["ordered", "share"]);
+    // All workers of a group must store the same settings.
+    this.#ordering = world.random.stream("lease mode").pick(["partition", "none", "key"]);
   }
 
   async run(): Promise<void> {
@@ -51,7 +53,10 @@ export class LeaseActor {
     const { epoch } = this.#world.leases;
     await this.#request(async (broker) => {
       if (broker.describeTopic(LEASE_TOPIC) === null) await broker.createTopic(LEASE_TOPIC, { partitions: 1 });
-      const records = Array.from({ length: count }, () => ({ record: { key: null, value: VALUE, headers: [] } }));
+      const records = Array.from(
+        { length: count },
+        (_, at) => ({ record: { key: at === 0 ? null : Uint8Array.of(at), value: VALUE, headers: [] } }),
+      );
       for (const outcome of await broker.produceRecords(LEASE_TOPIC, records, { acks: "all" })) {
         if (!outcome.ok) throw outcome.error;
         for (let at = 0; at < outcome.ack.count; at++) this.#world.leases.store(outcome.ack.first + at, epoch);
@@ -71,7 +76,8 @@ export class LeaseActor {
       if (random.chance(1, 8)) continue;
       if (random.chance(1, 6)) {
         const claim = parseLeaseToken(lease.token);
-        await this.#change({ kind: "nack", claim, delayMs: random.pick([0, 300]), isDead: false });
+        const delayMs = random.pick([0, 300, undefined]);
+        await this.#change(random.chance(1, 4) ? { kind: "release", claim } : { kind: "nack", claim, delayMs });
       } else if (!await this.#acknowledge(lease)) probes.sometimes("a late acknowledgement was rejected");
     }
   }
@@ -81,8 +87,15 @@ export class LeaseActor {
   ): Promise<readonly AcquiredLease[]> {
     const world = this.#world;
     const { epoch } = world.leases;
-    const request = { topics: [LEASE_TOPIC], mode: this.#mode, bytesMax: 100_000, attemptsMax: null, ...limits };
-    const acquired = await this.#request((broker) => broker.groups.leases.acquire(LEASE_GROUP, request).result) ?? [];
+    const request = { topics: [LEASE_TOPIC], bytesMax: 100_000, ...limits };
+    const acquired = await this.#request(async ({ groups: { leases, queues } }) => {
+      // A crash can lose the settings if the durability is below fsync.
+      if ((await queues.status(LEASE_GROUP))?.settings == null) {
+        const settings = { topics: [LEASE_TOPIC], ordering: this.#ordering, maxAttempts: null, backoff: BACKOFF };
+        await queues.configure(LEASE_GROUP, { ...QUEUE_DEFAULTS, ...settings });
+      }
+      return await leases.acquire(LEASE_GROUP, request).result;
+    }) ?? [];
     for (const { token, records } of acquired) {
       const { generation } = parseLeaseToken(token)!;
       world.check(() => world.leases.onGranted(generation, records.map(({ offset }) => offset), epoch));
@@ -102,7 +115,7 @@ export class LeaseActor {
     return true;
   }
 
-  /** Returns whether the broker accepted the change, which means that the worker still held the lease. */
+  /** Returns whether the broker accepted the change, which means that the worker was not fenced. */
   async #change(change: LeaseChange): Promise<boolean> {
     const outcomes = await this.#request((broker) => broker.groups.leases.change(LEASE_GROUP, [change]));
     return outcomes?.[0]?.error === null;

@@ -42,6 +42,7 @@ async function scrapeServer(): Promise<Scrapes> {
     await send("GET", "/v1/topics/users/partitions/0/records");
     await send("GET", "/v1/topics/users/keys/u1");
     await send("PUT", "/v1/groups/readers/offsets", { offsets: [{ topic: "users", partition: 0, offset: 0 }] });
+    await send("PUT", "/v1/groups/workers", { topics: ["users"] });
     return await scrape((path) => send("GET", path));
   } finally {
     await server.stop(0);

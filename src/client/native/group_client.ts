@@ -13,13 +13,15 @@ import {
   commitOffsetsReply,
   type CommittedOffsetsReply,
   committedOffsetsReply,
+  deadLettersReply,
   type DescribeGroupReply,
   describeGroupReply,
+  type DescribeQueueReply,
+  describeQueueReply,
   type JoinGroupReply,
   joinGroupReply,
   type ListGroupsReply,
   listGroupsReply,
-  retryDeadLettersReply,
   syncGroupReply,
 } from "../../protocols/native/wire/group_messages.ts";
 import type { MessageName } from "../../protocols/native/wire/message_types.ts";
@@ -130,9 +132,23 @@ export class GroupClient {
     return this.#request("describeGroup", { group }, describeGroupReply);
   }
 
-  /** Appends the group's dead-lettered records to their original topic, and returns their count. */
-  async retryDeadLetters(group: string, topic: string): Promise<number> {
-    return (await this.#request("retryDeadLetters", { group, topic }, retryDeadLettersReply)).records;
+  /** Returns null if the group does not exist or is not a queue. */
+  async describeQueue(group: string): Promise<DescribeQueueReply["queue"]> {
+    return (await this.#request("describeQueue", { group }, describeQueueReply)).queue;
+  }
+
+  async setPaused(group: string, paused: boolean): Promise<void> {
+    await this.#request("pauseQueue", { group, paused }, emptyReply);
+  }
+
+  /** Delivers the dead letters of a topic to the group again, and returns their count. */
+  async redriveDeadLetters(group: string, topic: string): Promise<number> {
+    return (await this.#request("redriveDeadLetters", { group, topic }, deadLettersReply)).records;
+  }
+
+  /** Discards the group's dead letters of a topic, and returns their count. */
+  async purgeDeadLetters(group: string, topic: string): Promise<number> {
+    return (await this.#request("purgeDeadLetters", { group, topic }, deadLettersReply)).records;
   }
 
   async delete(group: string): Promise<void> {

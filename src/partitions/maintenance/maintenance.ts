@@ -1,5 +1,5 @@
 import { asSentinelError, PlatformError, SentinelError } from "../../base/errors.ts";
-import { partitionName } from "../../base/ids.ts";
+import { type Offset, type PartitionId, partitionName } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
 import { LSM_DIRECTORY, type SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
 import { type Cancel, type Clock, expiryTimeOf } from "../../platform/clock.ts";
@@ -14,11 +14,15 @@ import { Scrubber, type ScrubSource } from "./scrubber.ts";
  * new work after `stop`. Work in progress ends when its log is closed, so the broker awaits it after closing the logs.
  */
 
+/** Asks the group coordinators from which offset of each partition the topic's queues need its records. */
+export type RetainedOffsets = (topic: string) => Promise<(partition: PartitionId) => Offset>;
+
 export interface MaintenanceOptions {
   readonly topics: TopicRegistry;
   readonly lsm: SharedLsmStore;
   readonly counters: BrokerCounters;
   readonly settings: Settings;
+  readonly retainedOffsets: RetainedOffsets;
   /** Receives background errors that belong to no request. */
   readonly onError: (error: SentinelError) => void;
 }
@@ -26,10 +30,16 @@ export interface MaintenanceOptions {
 export class Maintenance {
   readonly #tasks: readonly MaintenanceTask[];
 
-  constructor(platform: Platform, { topics, lsm, counters, settings, onError }: MaintenanceOptions) {
+  constructor(platform: Platform, { topics, lsm, counters, settings, retainedOffsets, onError }: MaintenanceOptions) {
     const { clock } = platform;
     const tasks: MaintenanceTask[] = [
-      new Retention({ topics, clock, everyMs: settings.retentionCheckMs, onError: () => counters.errors += 1 }),
+      new Retention({
+        topics,
+        clock,
+        retainedOffsets,
+        everyMs: settings.retentionCheckMs,
+        onError: () => counters.errors += 1,
+      }),
       new Compactor(platform, { topics, counters, everyMs: settings.compactionCheckMs, onFailure: onError }),
     ];
     if (settings.scrubBytesPerSecond > 0 && !settings.memory) {
@@ -87,6 +97,7 @@ export interface RetentionOptions {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly everyMs: number;
+  readonly retainedOffsets: RetainedOffsets;
   readonly onError: (error: SentinelError) => void;
 }
 
@@ -138,11 +149,14 @@ export class Retention implements MaintenanceTask {
   };
 
   /** A failure does not stop retention for other partitions. The failed log reports its error on the next write. */
-  async #apply({ replicas }: Topic): Promise<void> {
-    const { clock, onError } = this.#options;
+  async #apply({ replicas, entry, settings }: Topic): Promise<void> {
+    const { clock, retainedOffsets, onError } = this.#options;
+    const mustAsk = settings.replica.retainsUnfinished && !this.#isStopped && replicas.some(({ isLeader }) => isLeader);
+    // Without a response from every coordinator, nothing is deleted because of its age.
+    const retainedFrom = mustAsk ? await retainedOffsets(entry.name).catch(() => null) : null;
     for (const replica of replicas) {
       try {
-        await replica.applyRetention(expiryTimeOf(clock));
+        await replica.applyRetention(expiryTimeOf(clock), retainedFrom?.(replica.partition) ?? 0);
       } catch (thrown) {
         if (!(thrown instanceof SentinelError || thrown instanceof PlatformError)) throw thrown;
         onError(asSentinelError(thrown));

@@ -18,7 +18,10 @@ import {
   commitOffsetsRequest,
   type CommittedOffsetsReply,
   committedOffsetsRequest,
+  type DeadLettersReply,
+  deadLettersRequest,
   type DescribeGroupReply,
+  type DescribeQueueReply,
   groupHeartbeatRequest,
   groupRequest,
   type JoinGroupReply,
@@ -26,8 +29,7 @@ import {
   leaveGroupRequest,
   type ListGroupsReply,
   listGroupsRequest,
-  type RetryDeadLettersReply,
-  retryDeadLettersRequest,
+  pauseQueueRequest,
   type SyncGroupReply,
   syncGroupRequest,
 } from "./wire/group_messages.ts";
@@ -156,13 +158,37 @@ export async function handleDescribeGroup(context: HandlerContext, payload: Uint
       partitions: member.partitions.map(({ topic, partition }) => ({ topic, partition })),
     })),
     leases: leases.map((refCount) => ({ ...refCount })),
+    isQueue: description.isQueue === true,
   } satisfies DescribeGroupReply;
 }
 
-export async function handleRetryDeadLetters(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  const { group, topic } = readPayload(payload, retryDeadLettersRequest);
-  const records = await context.broker.groups.queues.redrive(group, { topic });
-  return { records } satisfies RetryDeadLettersReply;
+export async function handleDescribeQueue(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const status = await context.broker.groups.queues.status(readPayload(payload, groupRequest).group);
+  if (status === null) return { queue: null } satisfies DescribeQueueReply;
+  const { settings, owner, isPaused: paused, problem } = status;
+  const topics = status.topics.map((depth) => ({ deadLettersFrom: 0, ...depth }));
+  const shown = settings &&
+    {
+      ordering: settings.ordering,
+      visibilityTimeoutMs: settings.visibilityTimeoutMs,
+      maxAttempts: settings.maxAttempts,
+    };
+  return { queue: { settings: shown, owner, paused, problem, topics } } satisfies DescribeQueueReply;
+}
+
+export async function handlePauseQueue(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { group, paused } = readPayload(payload, pauseQueueRequest);
+  await context.broker.groups.queues.setPaused(group, paused);
+  return {};
+}
+
+export async function handleDeadLetters(
+  context: HandlerContext,
+  payload: Uint8Array,
+  action: "redrive" | "purge",
+): Promise<Payload> {
+  const { group, topic } = readPayload(payload, deadLettersRequest);
+  return { records: await context.broker.groups.queues[action](group, { topic }) } satisfies DeadLettersReply;
 }
 
 export async function handleDeleteGroup(context: HandlerContext, payload: Uint8Array): Promise<Payload> {

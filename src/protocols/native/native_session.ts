@@ -29,13 +29,15 @@ import { handleFetch, handleGetByKey } from "./fetch_handler.ts";
 import {
   handleCommitOffsets,
   handleCommittedOffsets,
+  handleDeadLetters,
   handleDeleteGroup,
   handleDescribeGroup,
+  handleDescribeQueue,
   handleGroupHeartbeat,
   handleJoinGroup,
   handleLeaveGroup,
   handleListGroups,
-  handleRetryDeadLetters,
+  handlePauseQueue,
   handleSyncGroup,
 } from "./group_handlers.ts";
 import { type HandlerContext, type NativeSessionOptions, ReplyBudget } from "./handler_context.ts";
@@ -84,7 +86,13 @@ type SecurityMessageName = Extract<
 >;
 type GroupMessageName = Extract<
   MessageName,
-  `${string}Group` | `${string}Groups` | "groupHeartbeat" | "commitOffsets" | "committedOffsets" | "retryDeadLetters"
+  | `${string}Group`
+  | `${string}Groups`
+  | "groupHeartbeat"
+  | "commitOffsets"
+  | "committedOffsets"
+  | `${string}DeadLetters`
+  | `${string}Queue`
 >;
 
 /** The messages that a client may send before it authenticates. */
@@ -317,8 +325,14 @@ export class NativeSession {
         return handleDescribeGroup(context, payload);
       case "deleteGroup":
         return handleDeleteGroup(context, payload);
-      case "retryDeadLetters":
-        return handleRetryDeadLetters(context, payload);
+      case "describeQueue":
+        return handleDescribeQueue(context, payload);
+      case "pauseQueue":
+        return handlePauseQueue(context, payload);
+      case "redriveDeadLetters":
+        return handleDeadLetters(context, payload, "redrive");
+      case "purgeDeadLetters":
+        return handleDeadLetters(context, payload, "purge");
       default:
         return unreachable(name);
     }

@@ -20,10 +20,19 @@ test("Retention applies a config change immediately, without waiting for its tim
 
 test("Retention reports a disk error and continues with the next partition", async () => {
   const failing = { applyRetention: () => Promise.reject(new PlatformError("io", "read", "a table")) };
-  const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as TopicRegistry;
+  const topics = {
+    onChange: new Set(),
+    values: () => [{ settings: { replica: {} }, replicas: [failing, failing] }],
+  } as unknown as TopicRegistry;
   const clock = new ManualClock();
   const codes: string[] = [];
-  const retention = new Retention({ topics, clock, everyMs: 1, onError: ({ code }) => codes.push(code) });
+  const retention = new Retention({
+    topics,
+    clock,
+    retainedOffsets: () => Promise.resolve(() => Infinity),
+    everyMs: 1,
+    onError: ({ code }) => codes.push(code),
+  });
   retention.start();
   clock.advance(1);
   await retention.ended;

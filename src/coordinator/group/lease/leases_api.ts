@@ -76,6 +76,8 @@ export interface TopicDepth extends QueueDepth {
   readonly expired: number;
   /** The age of the oldest ready job, 0 if there is none, or null if unknown. */
   readonly oldestReadyMs: number | null;
+  /** The offset of the first dead letter that was neither redriven nor purged. Absent without a dead-letter topic. */
+  readonly deadLettersFrom?: Offset;
 }
 
 /** Records by the outcome of their delivery, since this node became the group's coordinator. */

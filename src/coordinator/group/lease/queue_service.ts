@@ -258,7 +258,7 @@ export class QueueService implements QueuesApi {
   async #enableRetention(owner: OwnerApi, names: readonly string[], overwrites: boolean): Promise<void> {
     for (const name of names) {
       const config = this.#options.topics.get(name)?.entry.config;
-      if (config === undefined || config[RETAIN_CONFIG] === "true") continue;
+      if (config === undefined || config[RETAIN_CONFIG]?.toLowerCase() === "true") continue;
       if (config[RETAIN_CONFIG] !== undefined && !overwrites) {
         throw new SentinelError("invalid_config", `Topic ${name} has ${RETAIN_CONFIG}=false`);
       }

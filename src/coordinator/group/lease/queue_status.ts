@@ -81,10 +81,10 @@ function measure(
     if (offset >= end) continue;
     oldest.push({ groupId, topic: target.topic, partition, offset, end, lag: end - offset, advancedMs: 0 });
   }
-  if (letters !== undefined) {
-    depth.dead += Math.max(0, letters.log.visibleHighWatermark - firstDeadLetter(leases, letters));
-  }
-  return { depth, oldest };
+  if (letters === undefined) return { depth, oldest };
+  const deadLettersFrom = firstDeadLetter(leases, letters);
+  depth.dead += Math.max(0, letters.log.visibleHighWatermark - deadLettersFrom);
+  return { depth: { ...depth, deadLettersFrom }, oldest };
 }
 
 function problemOf(queue: QueueHandle, leases: GroupLeases, targets: readonly Target[]): string | null {

@@ -75,7 +75,9 @@ export const listGroupsRequest = z.object({});
 
 export const groupRequest = z.object({ group });
 
-export const retryDeadLettersRequest = z.object({ group, topic: readTopic });
+export const deadLettersRequest = z.object({ group, topic: readTopic });
+
+export const pauseQueueRequest = z.object({ group, paused: z.boolean() });
 
 // -- Replies ----------------------------------------------------------------------------------------------------------
 
@@ -142,10 +144,35 @@ export const describeGroupReply = z.lazy(() =>
         untilMs: count,
       }),
     ).default([]),
+    /** Whether `describeQueue` has more to report. */
+    isQueue: z.boolean().default(false),
   })
 );
 
-export const retryDeadLettersReply = z.object({ records: count });
+export const deadLettersReply = z.object({ records: count });
+
+export const describeQueueReply = z.lazy(() =>
+  z.object({
+    /** Null if the group does not exist or is not a queue. */
+    queue: z.object({
+      /** Null if the group has no settings. */
+      settings: z.object({ ordering: text, visibilityTimeoutMs: count, maxAttempts: count.nullable() }).nullable(),
+      owner: text.nullable(),
+      paused: z.boolean(),
+      problem: text.nullable(),
+      topics: z.array(z.object({
+        topic: text,
+        ready: count,
+        inFlight: count,
+        delayed: count,
+        dead: count,
+        expired: count,
+        oldestReadyMs: count.nullable(),
+        deadLettersFrom: count,
+      })),
+    }).nullable(),
+  })
+);
 
 export type JoinGroupReply = z.output<typeof joinGroupReply>;
 export type SyncGroupReply = z.output<typeof syncGroupReply>;
@@ -153,4 +180,5 @@ export type CommitOffsetsReply = z.output<typeof commitOffsetsReply>;
 export type CommittedOffsetsReply = z.output<typeof committedOffsetsReply>;
 export type ListGroupsReply = z.output<typeof listGroupsReply>;
 export type DescribeGroupReply = z.output<typeof describeGroupReply>;
-export type RetryDeadLettersReply = z.output<typeof retryDeadLettersReply>;
+export type DeadLettersReply = z.output<typeof deadLettersReply>;
+export type DescribeQueueReply = z.output<typeof describeQueueReply>;
