@@ -16,7 +16,7 @@ import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { groupError } from "../coordinator/group/types.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
 import type { Origin } from "../security/audit_log.ts";
-import { type Authorizer, shareOwnerOf } from "../security/authorizer.ts";
+import { type Authorizer, ownerOf, shareOwnerOf } from "../security/authorizer.ts";
 import { NO_QUOTAS, quotaError } from "../security/quotas.ts";
 import { type BrokerApi, CLIENT_OPERATIONS, INTERNAL_OPERATIONS } from "./broker_api.ts";
 import type { BrokerNode } from "./broker_node.ts";
@@ -207,6 +207,12 @@ export class CallerDispatcher extends Api {
   withClientId(clientId: string, origin = this.#caller.actor.origin): CallerDispatcher {
     return new CallerDispatcher(this.#node, this.#forwards, this.#caller.withClientId(clientId, origin));
   }
+}
+
+/** Identifies the subject of a minted token. Undefined for every other client. */
+export function subjectOfClient(broker: BrokerApi): string | undefined {
+  const principal = broker instanceof CallerDispatcher ? broker.authorizer.principal : null;
+  return principal?.kind === "minted" ? ownerOf(principal) : undefined;
 }
 
 /** Returns the owner of the entries that a protocol adds to its own tables for the client of `broker`. */

@@ -4,6 +4,7 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import { FairShare, type Owner } from "../base/fair_share.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { HttpLimits } from "./http_options.ts";
 
 /** The resources that one request holds. */
@@ -12,6 +13,8 @@ export interface Reservation {
   kind: "work" | "wait" | "left";
   /** Null until the request is authenticated. */
   owner: Owner;
+  /** For a minted token: `ownerOf` its principal, which has a limit of its own on waits. */
+  subject?: string | undefined;
   bodyBytes: number;
   /** Cancels the long poll or stream. Called by `stop`. */
   cancelWait: (() => void) | null;
@@ -22,6 +25,7 @@ export class AdmissionControl {
   readonly #waiting: Set<Reservation> = new Set();
   readonly #inFlight: FairShare;
   readonly #waits: FairShare;
+  readonly #waitsBySubject = new Map<string, number>();
   readonly #searches: FairShare;
   #bodiesBytes = 0;
   #stopping = false;
@@ -56,10 +60,10 @@ export class AdmissionControl {
     return { kind: "work", owner: null, bodyBytes: 0, cancelWait: null };
   }
 
-  /** Moves a request that was just admitted to the share of its principal. Throws `overloaded` if that is exhausted. */
+  /** Moves a request that is not waiting to the share of `owner`. Throws `overloaded` if that is exhausted. */
   assign(reservation: Reservation, owner: Owner): void {
-    if (owner === null) return;
-    this.#inFlight.release(null);
+    if (owner === reservation.owner) return;
+    this.#inFlight.release(reservation.owner);
     try {
       charge(this.#inFlight, owner);
     } catch (thrown) {
@@ -88,7 +92,11 @@ export class AdmissionControl {
    */
   beginWait(reservation: Reservation, cancelWait: () => void): void {
     if (reservation.kind === "work") {
+      if (this.#waitsOfSubject(reservation) >= LIMITS.subjectWaitsMax) {
+        throw overloaded("The token's subject has too many long polls and streams", LIMITS.subjectWaitsMax);
+      }
       charge(this.#waits, reservation.owner);
+      this.#countSubject(reservation, 1);
       this.#inFlight.release(reservation.owner);
     }
     if (reservation.kind === "left") return cancelWait();
@@ -109,7 +117,10 @@ export class AdmissionControl {
   /** Releases the reservation. Idempotent, because both the client and the server can close a stream. */
   leave(reservation: Reservation): void {
     if (reservation.kind === "work") this.#inFlight.release(reservation.owner);
-    else if (this.#waiting.delete(reservation)) this.#waits.release(reservation.owner);
+    else if (this.#waiting.delete(reservation)) {
+      this.#waits.release(reservation.owner);
+      this.#countSubject(reservation, -1);
+    }
     reservation.kind = "left";
     reservation.cancelWait = null;
     this.#bodiesBytes -= reservation.bodyBytes;
@@ -120,6 +131,17 @@ export class AdmissionControl {
   stop(): void {
     this.#stopping = true;
     for (const reservation of [...this.#waiting]) reservation.cancelWait?.();
+  }
+
+  #waitsOfSubject({ subject }: Reservation): number {
+    return subject === undefined ? 0 : this.#waitsBySubject.get(subject) ?? 0;
+  }
+
+  #countSubject(reservation: Reservation, change: number): void {
+    if (reservation.subject === undefined) return;
+    const count = this.#waitsOfSubject(reservation) + change;
+    if (count === 0) this.#waitsBySubject.delete(reservation.subject);
+    else this.#waitsBySubject.set(reservation.subject, count);
   }
 }
 

@@ -3,7 +3,7 @@ import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import { CLUSTER } from "../base/acl_rule.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { ownerOfClient, withOrigin } from "../broker/dispatcher.ts";
+import { ownerOfClient, subjectOfClient, withOrigin } from "../broker/dispatcher.ts";
 import { RequestCost, UNAUTHENTICATED_OWNER } from "../broker/request_cost.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { runWithinQuota } from "../security/quotas.ts";
@@ -156,6 +156,7 @@ async function runRoute(
   const startedMs = app.clock.monotonicMs();
   const owner = ownerOfClient(app.broker);
   app.admission.assign(exchange.reservation, owner);
+  exchange.reservation.subject = subjectOfClient(app.broker);
   const isAnonymous = route.isPublic === true && app.brokerFor !== undefined;
   exchange.cost = new RequestCost(app.requestMemory, isAnonymous ? UNAUTHENTICATED_OWNER : owner);
   if (route.bodyAcl !== undefined && app.brokerFor !== undefined) {
@@ -176,7 +177,7 @@ async function runRoute(
 function contextFor(
   app: HttpAppContext,
   route: Route,
-  { request, context, urlToken }: Exchange,
+  { request, context, reservation, urlToken }: Exchange,
 ): HttpAppContext | Promise<HttpAppContext> {
   if (urlToken !== undefined && route.acceptsUrlToken !== true) throw urlTokenNotAccepted();
   if (app.brokerFor === undefined) {
@@ -196,12 +197,17 @@ function contextFor(
   };
   const reject = (thrown: unknown): HttpAppContext => {
     // Public routes such as `/livez` must still work while the node cannot verify credentials yet.
-    if (route.isPublic === true && asSentinelError(thrown).definition.retryable) return app;
+    const isAdmitted = reservation.kind === "work";
+    if (route.isPublic === true && isAdmitted && asSentinelError(thrown).definition.retryable) return app;
     throw thrown;
   };
   try {
     const broker = app.brokerFor({ authorization, urlToken, certificateName, peer: context.peer });
-    return broker instanceof Promise ? broker.then(accept, reject) : accept(broker);
+    if (!(broker instanceof Promise)) return accept(broker);
+    // Forged tokens that wait for their verification must not take the capacity of authenticated requests.
+    broker.catch(() => {});
+    app.admission.assign(reservation, UNAUTHENTICATED_OWNER);
+    return broker.then(accept, reject);
   } catch (thrown) {
     return reject(thrown);
   }

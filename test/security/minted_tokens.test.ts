@@ -4,13 +4,17 @@ import { test } from "node:test";
 import { SignJWT } from "jose";
 import { mintToken } from "../../adapters/web/tokens.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
+import { createHttpApp } from "../../src/http/app.ts";
 import { encodeBase64Url } from "../../src/bytes/base64.ts";
 import { isAllowed, mintedAuthorizer } from "../../src/security/authorizer.ts";
 import { FairQueue } from "../../src/security/fair_queue.ts";
+import { currentPlatform } from "../adapters/current.ts";
+import { requestContext } from "../http/request_context.ts";
 import { openBroker, produce } from "../broker/broker_fixture.ts";
 import { callGrpc, METHODS } from "../protocols/grpc/grpc_client.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import { openTokenServer, outcomeOf, rule, utf8 } from "./token_fixture.ts";
+import { openTokenServer, outcomeOf, rule, type TokenServer, utf8 } from "./token_fixture.ts";
 
 const records = (topic: string): string => `/v1/topics/${topic}/records`;
 const CHAT = records("chat-1");
@@ -182,6 +186,53 @@ test("a subject's waiting reads are limited without affecting other subjects of 
   equal(await other, "200");
   equal((await wait()).records.length, 1);
 });
+
+test("a subject's open streams are limited, even if they do not wait for records", async () => {
+  await using server = await openTokenServer();
+  const { mint } = await server.createKey();
+  const open = await inProcessHttp(server);
+  const stream = (token: string) => open(CHAT, token, "text/event-stream");
+  const [alice, bob] = [await mint(), await mint({ sub: "bob" })];
+  const streams = await Promise.all(Array.from({ length: LIMITS.subjectWaitsMax }, () => stream(alice)));
+  deepEqual([(await stream(alice)).status, (await stream(bob)).status], [429, 200]);
+  await streams[0]!.body!.cancel();
+  equal((await stream(alice)).status, 200);
+});
+
+test("requests that wait for the verification of a token leave capacity for authenticated requests", async () => {
+  await using server = await openTokenServer();
+  const token = await (await server.createKey()).mint();
+  const open = await inProcessHttp(server, { httpRequestsInFlightMax: 8 });
+  equal((await open(CHAT, token)).status, 200);
+  const verdict = Promise.withResolvers<boolean>();
+  server.jwt.verify = () => verdict.promise;
+  const forged = Array.from({ length: 4 }, () => open(CHAT, `${token}A`));
+  for (let count = 0; count < 8; count++) equal((await open(CHAT, `${token}A`)).status, 429);
+  equal((await open(CHAT, token)).status, 200);
+  verdict.resolve(false);
+  deepEqual((await Promise.all(forged)).map(({ status }) => status), Array(4).fill(401));
+});
+
+/** Calls the HTTP app without sockets, so that nothing reads a response unless the test does. */
+async function inProcessHttp({ broker, clock, jwt }: TokenServer, limits = {}) {
+  const platform = { ...currentPlatform({ memory: true }), clock, jwt };
+  const authenticator = await Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: ["a"],
+  });
+  const app = createHttpApp({
+    ...platform,
+    limits,
+    broker: authenticator.anonymous,
+    brokerFor: ({ authorization }) => authenticator.byBearerToken(authorization!, "10.0.0.1"),
+  });
+  return (path: string, authorization: string, accept = "application/json") => {
+    const request = new Request(`http://localhost${path}`, { headers: { authorization, accept } });
+    return app.handle(request, requestContext(request));
+  };
+}
 
 test("access_token is accepted only for short read-only tokens, on routes that read records", async () => {
   await using server = await openTokenServer();

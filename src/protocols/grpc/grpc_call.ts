@@ -46,7 +46,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
   readonly clock: GrpcServices["clock"];
   readonly compression: GrpcServices["compression"];
   readonly metadata: ReadonlyMap<string, string>;
-  readonly cost: RequestCost;
+  cost: RequestCost;
   readonly #services: GrpcServices;
   readonly #stream: Http2Stream;
   readonly #host: CallHost;
@@ -159,6 +159,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
   async #authenticate(broker: Promise<GrpcServices["broker"]>): Promise<void> {
     try {
       this.broker = await broker;
+      this.cost = new RequestCost(this.#services.requestMemory, ownerOfClient(this.broker));
     } catch (thrown) {
       this.fail(asSentinelError(thrown));
     }
