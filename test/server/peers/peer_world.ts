@@ -7,6 +7,7 @@ import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulat
 import { noHttpServer, noTls } from "../../../adapters/simulation/platform.ts";
 import { simulatedCompression } from "../../../adapters/simulation/compression.ts";
 import { nodeSha256 } from "../../../adapters/node/sha256.ts";
+import { simulatedJwt } from "../../../adapters/simulation/jwt.ts";
 import { simulatedPbkdf2 } from "../../../adapters/simulation/pbkdf2.ts";
 import { ProcessEventQueue } from "../../../adapters/simulation/process_events.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
@@ -68,6 +69,7 @@ export class PeerWorld {
       disk,
       files: disk,
       httpServer: noHttpServer,
+      jwt: simulatedJwt(random),
       network: host,
       pbkdf2: simulatedPbkdf2,
       sha256: nodeSha256,

@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const JSON_BODY = { "content-type": "application/json" };
 
 const { createClient } = require("@sentinel-log/broker");
+const { mintToken } = require("@sentinel-log/broker/tokens");
 
 /** Checks that records produced with fetch and with the client can be read back. */
 exports.roundTrip = async function roundTrip(startBroker) {
@@ -20,6 +21,7 @@ exports.roundTrip = async function roundTrip(startBroker) {
   const keys = [];
   for await (const record of log.consume("orders", { follow: false })) keys.push(record.key);
   assert.equal(keys.join(), "u1,u2");
+  await assert.rejects(mintToken("not a key", { subject: "u", ttlSeconds: 9, allow: [] }), /allow must have/);
   assert.match(broker.kafka, /^127\.0\.0\.1:\d+$/);
   await broker.stop();
   await assert.rejects(fetch(records));

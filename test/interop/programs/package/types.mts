@@ -1,6 +1,7 @@
 /** Type-checked only: the declarations must accept valid usage and reject invalid usage. */
 import { type Client, ClientError, createClient, type StoredRecord } from "@sentinel-log/broker";
 import { createClient as createCborClient } from "@sentinel-log/broker/cbor";
+import { mintToken } from "@sentinel-log/broker/tokens";
 import { startBroker, type TestBroker, type TestBrokerOptions } from "@sentinel-log/broker/testing";
 
 const options: TestBrokerOptions = { memory: true, partitions: 3 };
@@ -8,6 +9,11 @@ const broker: TestBroker = await startBroker(options);
 export const addresses: readonly string[] = [broker.kafka, broker.http];
 // @ts-expect-error There is no such option.
 await startBroker({ partition: 3 });
+
+export const token = () => mintToken("k", { subject: "u", ttlSeconds: 9, allow: [{ operation: "read", topic: "a" }] });
+// @ts-expect-error A rule needs a topic or a group.
+await mintToken("k", { subject: "u", ttlSeconds: 9, allow: [{ operation: "read" }] });
+createClient(broker.http, { token });
 
 const log: Client = createClient(broker.http, { token: "t" });
 await createCborClient(broker.http).produce("orders", { value: new Uint8Array() });
