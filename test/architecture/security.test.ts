@@ -68,7 +68,7 @@ test("regular expressions have no nested quantifiers", async () => {
 test("docs/security.md names a test file that exists for each defense", async () => {
   const page = await readFile(new URL("../../docs/security.md", import.meta.url), "utf8");
   const defenses = page.split("\n").filter((line) => /^\| (?!Defense |-)/.test(line));
-  equal(defenses.length, 34);
+  equal(defenses.length, 36);
   const testFiles = new Set((await readSourceFiles("test")).map(({ path }) => path));
   for (const defense of defenses) {
     const paths = defense.match(/(?<=`)test\/[^`]+/g) ?? [];
