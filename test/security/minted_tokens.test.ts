@@ -153,7 +153,7 @@ test("the verifier checks a signature once, and rejects a key that was revoked d
   const token = await mint();
   deepEqual([await server.outcome(CHAT, token), await server.outcome(CHAT, token), checks], ["200", "200", 1]);
   // This route needs no permission, so only the verifier can reject the token.
-  equal(await server.outcome("/livez", await mint()), INVALID);
+  equal(await server.outcome("/livez", await mint({ sub: "bob" })), INVALID);
   equal(await server.outcome("/livez", token), INVALID);
 });
 
