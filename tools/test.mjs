@@ -171,6 +171,7 @@ const SIMULATION_SEEDS = {
   "cluster": [12, 1000],
   "cluster-access": [4, 300],
   "cluster-dedup": [2, 500],
+  "cluster-delayed": [2, 500],
   "cluster-members": [1, 500],
   "cluster-replacements": [1, 500],
   "cluster-observers": [1, 200],

@@ -5,6 +5,7 @@
 
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
+import { SCHEDULER_MUTANTS } from "./scheduler_mutants.ts";
 import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
@@ -252,6 +253,7 @@ export const MUTANTS: readonly Mutant[] = [
     `else if (batch.baseOffset > from + 1e9) producers`,
   ]),
   ...DEDUP_MUTANTS,
+  ...SCHEDULER_MUTANTS,
   ...COMPACTION_MUTANTS,
   mutant("committed offset visible before it is durable", "offset_commits", [
     GROUP,

@@ -30,6 +30,8 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly hasUsers?: boolean;
   /** Whether principals repeat requests with ids on a topic that gains partitions. See `dedup_callers.ts`. */
   readonly hasDedupCallers?: boolean;
+  /** Whether a client schedules and cancels records. See `scheduling_client.ts`. */
+  readonly hasDelayedRecords?: boolean;
   /** What the operator does while faults are active. See `operator.ts`. */
   readonly operations: readonly string[];
   /** Whether the run ends with a failure that never heals. See `permanent_failure.ts`. */
@@ -59,6 +61,16 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
     segmentBytes: 4_000,
   },
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
+  "cluster-delayed": {
+    hasDelayedRecords: true,
+    clients: 0,
+    topics: 1,
+    groups: 0,
+    groupMembers: 0,
+    deleteOneIn: 0,
+    thinkMs: 100,
+    durationMs: 10_000,
+  },
   "cluster-dedup": {
     hasDedupCallers: true,
     clients: 0,

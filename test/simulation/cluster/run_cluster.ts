@@ -11,6 +11,7 @@ import { GroupMembers } from "./group_members.ts";
 import { produceWithIdempotencyKeys } from "./idempotency_key_caller.ts";
 import { Operator } from "./operator.ts";
 import { survivePermanentFailure } from "./permanent_failure.ts";
+import { SchedulingClient } from "./scheduling_client.ts";
 import { StatusPoller } from "./status_poller.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
@@ -39,8 +40,14 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
     for (const name of ["caller0", "caller1", "caller2"]) world.spawn(() => dedup.call(name));
     world.spawn(() => dedup.addPartitions());
   }
+  const scheduling = world.configuration.hasDelayedRecords ? new SchedulingClient(world) : null;
+  if (scheduling !== null) {
+    world.spawn(() => scheduling.schedule());
+    world.spawn(() => scheduling.follow());
+  }
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
   await dedup?.finish();
+  await scheduling?.finish();
   if (world.configuration.hasPermanentFailure) await survivePermanentFailure(world, admin, committers);
 }
