@@ -81,7 +81,9 @@ export class TableReader {
     return block === null ? this.#getAsync(key, sequence) : this.#valueIn(block, key, sequence);
   }
 
-  async #getAsync(key: Uint8Array, sequence: number): Promise<Uint8Array | null | undefined> {
+  async #getAsync(borrowed: Uint8Array, sequence: number): Promise<Uint8Array | null | undefined> {
+    // The caller may reuse its buffer as soon as `get` returns.
+    const key = new Uint8Array(borrowed);
     if (!(await this.#filter()).mayContain(filterHash(key))) return this.#rejected();
     const index = await this.index();
     const blockNumber = index.lastAtOrBefore(key);

@@ -440,3 +440,17 @@ function flipped(bytes: Uint8Array, at: number): Uint8Array {
   changed[at]! ^= 4;
   return changed;
 }
+
+test("LsmStore.get finds a key on disk although the caller reuses its buffer", async () => {
+  const disk = new FaultyDisk();
+  const first = await openLsmStore(disk);
+  await putText(first, key(1), "value");
+  await first.flush();
+  await first.close();
+  const store = await openLsmStore(disk);
+  const buffer = bytesOf(key(1));
+  const found = store.get(buffer);
+  assert.ok(found instanceof Promise);
+  buffer.fill(0);
+  assert.deepEqual(await found, bytesOf("value"));
+});
