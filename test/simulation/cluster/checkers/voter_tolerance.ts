@@ -21,7 +21,9 @@ export class VoterTolerance {
     const toleranceOf = (set: readonly NodeId[]): number =>
       ((set.length - 1) >> 1) -
       set.filter((node) => lost.has(node) || (silent.has(node) && !voters.includes(node))).length;
-    const expected = Math.min(toleranceOf(before), (Math.min(staying, VOTERS_MAX) - 1) >> 1);
+    // While more than five voters shrink to five, a loss that the controller has not noticed counts against the five.
+    const lostOfFive = before.length > VOTERS_MAX ? voters.filter((node) => lost.has(node)).length : 0;
+    const expected = Math.min(toleranceOf(before), ((Math.min(staying, VOTERS_MAX) - 1) >> 1) - lostOfFive);
     if (toleranceOf(voters) >= expected) return true;
     throw new Violation(
       "I56",
