@@ -11,6 +11,7 @@ import { dedupIdOf, DedupRequest } from "../../partitions/dedup/dedup_routing.ts
 import { splitIntoBatches, withClockTolerance } from "../../partitions/produce/batching.ts";
 import { mustGet, type Topic } from "../../partitions/topic_registry.ts";
 import type { IdempotentOptions, ProduceOutcome, ProducerRecord } from "../../partitions/types.ts";
+import { timeBoundsOf } from "../../platform/clock.ts";
 import { ownerOf } from "../../security/authorizer.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import { produceDeduplicated } from "./deduplication.ts";
@@ -128,7 +129,7 @@ async function produce(
   if (acks === "none") {
     throw new SentinelError("invalid_parameter", "A delayed record requires acks to be leader or all");
   }
-  const nowMs = node.clusterClock.nowMs();
+  const nowMs = agreedTimeOf(node);
   const dueMs = records.map((record, at) => dueTimeOf(record, at, nowMs));
   // The constructor validates the key.
   new DedupRequest({ sha256: node.platform.sha256, partitioner: node.settings.partitioner }, key, [], options);
@@ -169,6 +170,15 @@ async function validatedTopic(node: BrokerNode, name: string, records: readonly 
     splitIntoBatches(routed, settings, node.clusterClock.nowMs(), true);
   }
   return topic;
+}
+
+/** A due time is stored, so a wrong clock must not determine it, not even for a moment after a restart. */
+function agreedTimeOf({ id, clusterClock }: BrokerNode): TimestampMs {
+  const bounds = timeBoundsOf(clusterClock);
+  if (bounds !== null && bounds.latestMs - bounds.earliestMs <= LIMITS.clockSkewMsMax) return clusterClock.nowMs();
+  const detail = `Cannot delay a record, because node ${id} knows of no majority of nodes whose clocks agree within ` +
+    `${LIMITS.clockSkewMsMax} ms. Retry, and check the nodes' clocks if this persists`;
+  throw new SentinelError("not_ready", detail);
 }
 
 function dueTimeOf({ schedule }: ProducerRecord, index: number, nowMs: TimestampMs): TimestampMs | null {

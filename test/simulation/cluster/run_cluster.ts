@@ -44,6 +44,7 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   if (scheduling !== null) {
     world.spawn(() => scheduling.schedule());
     world.spawn(() => scheduling.follow());
+    world.spawn(() => scheduling.watchClocks());
   }
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);

@@ -29,6 +29,8 @@ export class SchedulingClient {
   readonly #jobs = new Map<string, Job>();
   /** The offset at which each job was read. */
   readonly #published = new Map<string, Offset>();
+  /** How far ahead the cluster's clock has been. */
+  #clockOffsetMsMax = 0;
   #nextOffset = 0;
   #lastFailure = "";
 
@@ -58,11 +60,22 @@ export class SchedulingClient {
     for (; !world.isEnding; await world.sleep(100)) await this.#read();
   }
 
+  async watchClocks(): Promise<void> {
+    const { world } = this.#client;
+    for (; !world.isEnding; await world.sleep(20)) {
+      const offsets = world.hosts.map(({ wallOffsetMs }) => wallOffsetMs).sort((one, other) => one - other);
+      this.#clockOffsetMsMax = Math.max(this.#clockOffsetMsMax, offsets[offsets.length >> 1]!);
+    }
+  }
+
   /** Waits until nothing is pending, and compares the topic with the responses. Call it once the cluster has recovered. */
   async finish(): Promise<void> {
     const { world, random } = this.#client;
     const eventually = (what: string, condition: () => Promise<boolean>): Promise<void> =>
       world.eventually(() => `${what}: ${this.#lastFailure}`, condition);
+    // A clock that jumps back postpones the records that are pending.
+    const offsetMs = this.#clockOffsetMsMax + LIMITS.clockSkewMsMax;
+    if (world.hasFault("clock jump")) { for (const host of world.hosts) host.moveClock(offsetMs - host.wallOffsetMs); }
     const unsent = [...this.#jobs.values()].filter(({ id }) => id === null);
     await Promise.all(unsent.map((job) => eventually("a record cannot be scheduled", () => this.#send(job))));
     await eventually("scheduled records stay pending", () =>
@@ -131,10 +144,10 @@ export class SchedulingClient {
       world.violate("I59", `${name} is at offsets ${this.#published.get(name)} and ${offset}`);
     }
     this.#published.set(name, offset);
-    // Clocks that differ by less than `clockSkewMsMax` are all trusted.
-    const skewMs = world.hosts.some(({ wallOffsetMs }) => wallOffsetMs !== 0) ? LIMITS.clockSkewMsMax : 1;
+    // Due times follow the cluster's clock, which can jump if several hosts' clocks do.
+    if (world.hasFault("clock jump")) return;
     const earlyMs = sentMs + delayMs - world.nowMs;
-    if (earlyMs > skewMs) world.violate("I59", `${name} was published ${earlyMs} ms early`);
+    if (earlyMs > 1) world.violate("I59", `${name} was published ${earlyMs} ms early`);
   }
 
   async #attempt(work: () => Promise<boolean>): Promise<boolean> {
