@@ -1,5 +1,8 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
+import { SentinelError } from "../../src/base/errors.ts";
+import { QUEUE_RPCS } from "../../src/broker/operations/queues.ts";
+import { jobsOf, TestQueue } from "../coordinator/group/lease/queue_fixture.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import type { PartitionClient } from "../../src/coordinator/runtime/partition_client.ts";
 import { produce } from "../broker/broker_fixture.ts";
@@ -44,4 +47,23 @@ test("leases: the coordinator keeps a committed offset that is above a leader's 
   deepEqual(await acquire(coordinator, group), []);
   coordinator.partitionClient = partitionClient;
   deepEqual(await acquire(coordinator, group), [3]);
+});
+
+test("leases: a node falls back to the RPCs of level 0 if the coordinator does not know the current ones", async () => {
+  await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
+  await cluster.createTopic("orders");
+  await cluster.until(() => cluster.controller.groups.coordinatorOf("g") !== null);
+  const queue = new TestQueue(cluster.broker(cluster.controller.groups.coordinatorOf("g")! % 3 + 1).routed);
+  await queue.enqueue("a");
+  const originals = [QUEUE_RPCS.acquire, QUEUE_RPCS.change].map((rpc) => ({ rpc, handle: rpc.handle }));
+  const handle = () => Promise.reject(new SentinelError("unsupported_version", "Unknown RPC"));
+  for (const { rpc } of originals) Object.assign(rpc, { handle });
+  try {
+    // Level 0 would mistake a release for an acknowledgment, so it gets a nack, which counts as an attempt.
+    await queue.release(await queue.take());
+    const lease = await queue.take();
+    deepEqual([jobsOf(lease), lease.attempt, lease.ordering, await queue.ack(lease)], [["a"], 2, "partition", "ok"]);
+  } finally {
+    for (const { rpc, handle } of originals) Object.assign(rpc, { handle });
+  }
 });
