@@ -585,6 +585,8 @@ export const LIMITS = {
   dedupReservationsMax: 20_000,
   /** How long a request waits for the deduplication index to catch up before it gets 503. Below `forwardTimeoutMs`. */
   dedupWaitMsMax: 5_000,
+  /** How long committed ids may wait to be indexed, so that one write covers many commits. They stay reserved meanwhile. */
+  dedupIndexDelayMs: 20,
   /** Log bytes per update of a deduplication index: at most 4,300 batches, and a few milliseconds of work. */
   dedupSliceBytes: 256 * KIB,
   /** Partitions whose deduplication index reads from disk concurrently. */

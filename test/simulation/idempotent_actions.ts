@@ -6,6 +6,7 @@
 import type { RecordInput } from "../../src/records/record.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
+import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { HALTED, unlessHalted } from "./broker_actions.ts";
 import type { ClientActor } from "./client_actor.ts";
@@ -165,6 +166,8 @@ export class IdempotencyKeySender implements RetryingSender {
   readonly #key: string;
   readonly #parts: readonly RequestRecord[];
   #attempts = 0;
+  /** The lowest offset at which each record can have been stored. */
+  #offsetsMin: readonly number[] | null = null;
   #isBusy = false;
   isDone = false;
   lastFailure = "";
@@ -197,9 +200,26 @@ export class IdempotencyKeySender implements RetryingSender {
     }
   }
 
+  /**
+   * An id is stored in its batch, and indexed later without a sync. As documented, the broker may therefore have
+   * forgotten the id of a batch that was deleted from the log, so the client gives up.
+   */
+  async #mayBeTrimmed(broker: BrokerApi): Promise<boolean> {
+    const [states] = await broker.partitionStates([this.topic.name]).catch(() => []);
+    return this.#parts.some(({ partition }, at) =>
+      (states?.[partition.partition]?.start ?? 0) > this.#offsetsMin![at]!
+    );
+  }
+
   async #send(world: World): Promise<void> {
     const { running, powerLosses } = world.node;
     if (running === null) return;
+    this.#offsetsMin ??= this.#parts.map(({ partition }) => partition.highWatermark);
+    if (this.#attempts > 0) {
+      const mayBeTrimmed = await unlessHalted(this.#mayBeTrimmed(running.broker), running.process.disk.halted);
+      if (mayBeTrimmed === true) this.isDone = true;
+      if (mayBeTrimmed !== false) return;
+    }
     this.#attempts += 1;
     const isReplay = this.isDone;
     const records = this.#parts.map(({ record, partition }) => ({ record, partition: partition.partition }));
@@ -209,7 +229,7 @@ export class IdempotencyKeySender implements RetryingSender {
         running.process.disk.halted,
       );
       if (response === HALTED) return;
-      if (isReplay && !response.replayed) {
+      if (isReplay && response.outcomes.some((outcome) => outcome.ok && !outcome.isDuplicate)) {
         world.violate("I21", `${this.#key} was already acknowledged, but was stored again`);
       }
       world.probes.sometimes("an idempotency key's response was replayed", response.replayed);

@@ -2,6 +2,8 @@
  * Maintains the deduplication index of one replica, on leaders and followers alike. It follows the committed log, and
  * reads only the range of offsets in which the log has batches with ids (`Replica.dedupRange`).
  *
+ * Updates are delayed by `dedupIndexDelayMs`, so that one write covers many commits, unless a request is waiting.
+ *
  * The index is derived data and is never synced. A crash reverts it to an earlier state, from which it resumes. An index
  * that is missing, or whose last batch does not match the log, is rebuilt from the local log.
  */
@@ -52,6 +54,9 @@ export class DedupIndex {
   #checkOffset: Offset = 0;
   #waiters: Waiter[] = [];
   #work: Promise<void> | null = null;
+  #cancelDelay: Cancel | null = null;
+  /** Updates up to this offset are not delayed. */
+  #urgentOffset: Offset = 0;
   #expiry: Promise<void> | null = null;
   /** A bucket whose entries have been deleted, and that the state still lists. */
   #emptiedBucket: number | null = null;
@@ -79,7 +84,7 @@ export class DedupIndex {
 
   /**
    * Resolves when `hasReached(target)`. Rejects if the index fails, if the leader changes or cannot commit, and with
-   * `storage_error` after `timeoutMs`.
+   * `storage_error` after `timeoutMs`. A wait without a timeout does not hurry the index.
    */
   waitFor(target: Offset, timeoutMs: number | null): Promise<void> {
     if (this.hasReached(target)) return Promise.resolve();
@@ -91,8 +96,15 @@ export class DedupIndex {
       const cancelTimer = timeoutMs === null ? null : this.#options.clock.after(timeoutMs, onTimeout);
       const waiter = { target, resolve, reject, cancelTimer };
       this.#waiters.push(waiter);
-      this.#schedule();
+      if (timeoutMs === null) this.#scheduleLater();
+      else this.hurry(target);
     });
+  }
+
+  /** Indexes the batches below `target` as soon as they are committed. */
+  hurry(target: Offset): void {
+    this.#urgentOffset = Math.max(this.#urgentOffset, target);
+    this.#schedule();
   }
 
   /** Returns the unexpired entry for an id and position, or null. Call it only while `hasReached` is true. */
@@ -118,6 +130,7 @@ export class DedupIndex {
     this.#closed ??= reason;
     this.#replica.onAdvance.delete(this.#onAdvance);
     this.#replica.onRole.delete(this.#onRole);
+    this.#cancelDelay?.();
     this.#settle(() => reason);
     await this.#expiry;
     await this.#work;
@@ -134,7 +147,10 @@ export class DedupIndex {
       this.#appliedOffset = this.#replica.highWatermark;
     }
     const failedMs = this.#failedMs;
-    if (failedMs === null || this.#options.clock.monotonicMs() - failedMs >= LIMITS.dedupRetryMs) this.#schedule();
+    if (failedMs === null || this.#options.clock.monotonicMs() - failedMs >= LIMITS.dedupRetryMs) {
+      if (this.#isUrgent) this.#schedule();
+      else this.#scheduleLater();
+    }
   };
 
   readonly #onRole = (): void => this.#settle(() => notLeader(this.#replica));
@@ -155,17 +171,30 @@ export class DedupIndex {
     if (this.#work === null && this.#hasWork()) this.#work = this.#run();
   }
 
+  get #isUrgent(): boolean {
+    return !this.#isOpen || this.#appliedOffset < this.#urgentOffset || this.#emptiedBucket !== null;
+  }
+
+  #scheduleLater(): void {
+    if (this.#cancelDelay !== null || !this.#hasWork()) return;
+    this.#cancelDelay = this.#options.clock.after(LIMITS.dedupIndexDelayMs, () => {
+      this.#cancelDelay = null;
+      this.hurry(this.#replica.highWatermark);
+    });
+  }
+
   async #run(): Promise<void> {
     // Yield first, because the caller may be in the middle of advancing the high watermark.
     await null;
     try {
-      while (this.#hasWork()) {
+      while (this.#hasWork() && this.#isUrgent) {
         if (!this.#isOpen) await this.#open();
         else if (this.#emptiedBucket !== null) await this.#forgetBucket(this.#emptiedBucket);
         else await this.#step(this.#store!);
         this.#notifyWaiters();
       }
       this.#failedMs = null;
+      this.#scheduleLater();
     } catch (thrown) {
       this.#fail(thrown);
     }
@@ -185,6 +214,7 @@ export class DedupIndex {
     const isValid = stored !== null && stored.appliedOffset <= endOffset && await this.#matchesLog(stored);
     if (!isValid) await store.clear();
     this.#appliedOffset = isValid ? stored.appliedOffset : 0;
+    this.#urgentOffset = Math.max(this.#urgentOffset, highWatermark);
     this.#store = store;
   }
 

@@ -22,6 +22,10 @@ export class Reservations {
   readonly #replica: Replica;
   readonly #index: DedupIndex;
   readonly #reserved = new Map<string, Reservation>();
+  /** Reservations that wait for the index, and the end of their batches. */
+  #committed: Reservation[] = [];
+  #committedEnd: Offset = 0;
+  #isReleasing = false;
   #fenceOffset: Offset = 0;
   /** The leader epoch and the generation of the index for which the fence was set. */
   #epoch: Epoch | null = null;
@@ -36,9 +40,9 @@ export class Reservations {
   reserve(ids: readonly string[]): Reservation | Promise<Reservation> {
     for (const id of ids) {
       const holder = this.#reserved.get(id);
-      if (holder !== undefined) {
-        return (holder.released ??= Promise.withResolvers()).promise.then(() => this.reserve(ids));
-      }
+      if (holder === undefined) continue;
+      this.#index.hurry(this.#replica.highWatermark);
+      return (holder.released ??= Promise.withResolvers()).promise.then(() => this.reserve(ids));
     }
     const reservation: Reservation = { ids, released: null };
     for (const id of ids) this.#reserved.set(id, reservation);
@@ -73,7 +77,24 @@ export class Reservations {
 
   /** Ends a reservation whose batches are committed and end at `endOffset`, as soon as they are indexed. */
   releaseWhenIndexed(reservation: Reservation, endOffset: Offset): void {
-    this.#index.waitFor(endOffset, null).then(() => this.release(reservation), () => this.abandon(reservation));
+    this.#committed.push(reservation);
+    this.#committedEnd = Math.max(this.#committedEnd, endOffset);
+    if (!this.#isReleasing) void this.#releaseCommitted();
+    if (reservation.released !== null) this.#index.hurry(endOffset);
+  }
+
+  async #releaseCommitted(): Promise<void> {
+    this.#isReleasing = true;
+    while (this.#committed.length > 0) {
+      const reservations = this.#committed;
+      this.#committed = [];
+      const isIndexed = await this.#index.waitFor(this.#committedEnd, null).then(() => true, () => false);
+      for (const reservation of reservations) {
+        if (isIndexed) this.release(reservation);
+        else this.abandon(reservation);
+      }
+    }
+    this.#isReleasing = false;
   }
 
   /** Ends a reservation whose batches may be in the log without being indexed. */

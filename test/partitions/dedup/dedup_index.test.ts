@@ -112,7 +112,7 @@ test("ids expire by the time of their append, whatever the record's timestamp, a
   // An entry that had only expired would count again under a longer window.
   const { sequence } = broker.nodeStats().lsm!;
   clock.advance(2 * 86_400_000);
-  await until(() => (clock.advance(LIMITS.dedupExpiryIntervalMs), broker.nodeStats().lsm!.sequence >= sequence + 5));
+  await until(() => (clock.advance(LIMITS.dedupExpiryIntervalMs), broker.nodeStats().lsm!.sequence >= sequence + 4));
   await broker.alterTopic("orders", { config: { "dedup.window.ms": String(LIMITS.dedupWindowMsMax) } });
   deepEqual(await send(broker, old), ["0:4"]);
 });
