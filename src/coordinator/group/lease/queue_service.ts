@@ -245,6 +245,8 @@ export class QueueService implements QueuesApi {
   ): Promise<{ readonly queue: QueueHandle; readonly letters: Target | undefined }> {
     assertNotInternal(topic);
     const queue = await QueueHandle.open(this.#options, groupId);
+    // A caller whose nack was acknowledged expects to find that dead letter.
+    await this.#leases.timers.whenMoved(queue);
     const [letters] = await queue.targets(queue.replicas([deadLetterTopic(topic, groupId)]).slice(0, 1));
     if (letters?.log.failure != null) throw letters.log.failure;
     if (queue.group === undefined) queue.mustBeQueue();

@@ -15,6 +15,8 @@ interface Task {
   cancel: Cancel | null;
   dueMs: number;
   isMoving: boolean;
+  /** Called after the next step of the move, or when it ends. */
+  readonly waiters: (() => void)[];
   /** After a failed move: the current backoff, and when to try again. */
   backoffMs: number;
   retryAtMs: number;
@@ -34,7 +36,7 @@ export class QueueTimers {
     if (this.#isStopped || queue.machine.isUnloaded) return;
     const { groupId, leases, now } = queue;
     const task = this.#tasks.get(groupId) ??
-      { queue, cancel: null, dueMs: Infinity, isMoving: false, backoffMs: 0, retryAtMs: 0 };
+      { queue, cancel: null, dueMs: Infinity, isMoving: false, waiters: [], backoffMs: 0, retryAtMs: 0 };
     this.#tasks.set(groupId, task);
     let dueMs = leases?.nextChangeMs(now) ?? Infinity;
     let [dead, parked] = [0, 0];
@@ -52,6 +54,17 @@ export class QueueTimers {
     // A timer that is due must still wake the polls.
     const isIdle = dueMs === Infinity && task.dueMs > now.monotonicMs && !task.isMoving && parked === 0;
     if (isIdle) this.#remove(task);
+  }
+
+  /** Waits until the records that are dead now have been moved, or the current move has ended. */
+  async whenMoved({ groupId, leases, now }: QueueHandle): Promise<void> {
+    const task = this.#tasks.get(groupId);
+    if (task === undefined || leases === undefined) return;
+    let target = leases.deliveries.deadLettered;
+    for (const leased of leases.all()) target += leased.counts(now).dead;
+    while (task.isMoving && leases.deliveries.deadLettered < target) {
+      await new Promise<void>((resolve) => task.waiters.push(resolve));
+    }
   }
 
   /** Retries a failed move immediately, because the owner has changed. */
@@ -102,14 +115,19 @@ export class QueueTimers {
     const { queue } = task;
     task.isMoving = true;
     let failure: SentinelError | null = null;
+    const notify = (): void => task.waiters.splice(0).forEach((resolve) => resolve());
     for (const leased of [...queue.leases?.all() ?? []]) {
       try {
-        await moveDeadLetters(queue, leased, () => this.#wake(queue.groupId));
+        await moveDeadLetters(queue, leased, () => {
+          this.#wake(queue.groupId);
+          notify();
+        });
       } catch (thrown) {
         failure ??= asSentinelError(thrown);
       }
     }
     task.isMoving = false;
+    notify();
     // The next coordinator moves the rest.
     if (this.#isStopped || queue.machine.isUnloaded) return;
     const { deadLetterRetryMsMin, deadLetterRetryMs } = LIMITS;
