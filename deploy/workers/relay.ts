@@ -10,18 +10,27 @@ new EventSource("/").addEventListener("records", (event) => {
 });</script>`;
 const accept = "text/event-stream";
 const STREAM = { "content-type": accept, "cache-control": "no-store" };
+/** EventSource stops permanently after an error status, but reconnects after an empty stream. */
+const RETRY = "retry: 1000\n\n";
+/** The event id of a browser that connected before the topic existed. It must receive the topic's first record too. */
+const NO_TOPIC_YET = "no-topic-yet";
 
 export default {
   async fetch({ headers: incoming }: Request): Promise<Response> {
     if (incoming.get("accept") !== accept) return new Response(PAGE, { headers: { "content-type": "text/html" } });
-    const headers = new Headers([...incoming].filter(([name]) => name === "accept" || name === "last-event-id"));
+    const lastId = incoming.get("last-event-id");
+    const headers = new Headers({ accept });
+    if (lastId !== null && lastId !== NO_TOPIC_YET) headers.set("last-event-id", lastId);
     if (env["SENTINEL_TOKEN"] !== undefined) headers.set("authorization", `Bearer ${env["SENTINEL_TOKEN"]}`);
+    const from = lastId === NO_TOPIC_YET ? "earliest" : "latest";
     for (const node of env["SENTINEL_URL"]!.split(",")) {
-      const response = await fetch(`${node}/v1/topics/prices/records?from=latest`, { headers }).catch(() => null);
-      if (response === null || response.status >= 429) await response?.body?.cancel();
-      else return new Response(response.body, { status: response.status, headers: STREAM });
+      const response = await fetch(`${node}/v1/topics/prices/records?from=${from}`, { headers }).catch(() => null);
+      if (response === null) continue;
+      const { status, body } = response;
+      if (status !== 404 && status < 429) return new Response(body, { status, headers: STREAM });
+      await body?.cancel();
+      if (status === 404) return new Response(`id: ${NO_TOPIC_YET}\n${RETRY}`, { headers: STREAM });
     }
-    // EventSource stops permanently after an error status, but reconnects after an empty stream.
-    return new Response("retry: 1000\n\n", { headers: STREAM });
+    return new Response(RETRY, { headers: STREAM });
   },
 };

@@ -26,3 +26,21 @@ test("README embedded broker example prints the record", async () => {
   const [example] = await examplesOf("README.md", "In a test");
   await runExample(example!, "");
 });
+
+test("docs/queues.md examples print the output shown in their comments", async () => {
+  for (const heading of ["Quick start", "Retries and dead letters"]) {
+    await using broker = await startBroker();
+    await runExample((await examplesOf("docs/queues.md", heading))[0]!, broker.http);
+  }
+});
+
+test("README queue example processes its job, and stops on SIGTERM", async () => {
+  await using broker = await startBroker();
+  const [example] = await examplesOf("README.md", "As a job queue");
+  // Stands in for a signal that arrives after the job is finished.
+  const harness = `let stop; const process = { once: (_, listener) => stop = listener };
+    ${example}
+    for (let depth; depth = await mails.depth(), depth.ready + depth.inFlight > 0;);
+    await stop();`;
+  await runExample(harness, broker.http);
+});

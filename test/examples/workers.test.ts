@@ -25,8 +25,8 @@ const at = (path: string, init?: RequestInit): Request => new Request(`https://e
 const texts = async (topic: string): Promise<string[]> =>
   (await collect(log.consume(topic, { follow: false }))).map((record) => record.text());
 
-test("webhook worker stores an event once with its signature, and schedule worker processes it once", async () => {
-  const [webhook, schedule] = [await worker("webhook"), await worker("schedule")];
+test("webhook worker stores an event once with its signature", async () => {
+  const webhook = await worker("webhook");
   const deliver = (id: string, body: string, signature = "v1,abc"): Promise<Response> =>
     webhook.fetch(
       at("/", {
@@ -43,13 +43,30 @@ test("webhook worker stores an event once with its signature, and schedule worke
   const [event] = await collect(log.consume("events"), 1);
   const names = event!.headers.map(([name]) => name).toSorted();
   assert.deepEqual(names, ["content-type", "webhook-id", "webhook-signature"]);
+});
 
+test("schedule worker starts on a fresh broker, and processes each job once", async () => {
+  const schedule = await worker("schedule");
   const run = async () => (await (await schedule.fetch(at("/"))).json()).mails;
+  assert.equal(await run(), 0);
+  await log.produce("signups", ["Ada", "Grace"].map((name) => ({ value: { name } })));
   assert.deepEqual([await run(), await run()], [2, 0]);
-  await deliver("evt_3", "refunded");
-  // Only one of two concurrent runs acquires the lease.
+  await log.produce("signups", { value: { name: "Hedy" } });
+  // Only one of two concurrent runs acquires the job.
   assert.deepEqual((await Promise.all([run(), run()])).toSorted(), [0, 1]);
-  assert.deepEqual(await texts("mails"), ["paid", "sent", "refunded"].map((text) => `Dear customer, ${text}`));
+  assert.deepEqual((await texts("mails")).toSorted(), ["Ada", "Grace", "Hedy"].map((name) => `Welcome, ${name}`));
+});
+
+test("relay worker delivers the first record to a browser that connected before the topic existed", async () => {
+  const relay = await worker("relay");
+  const accept = "text/event-stream";
+  const waiting = await relay.fetch(at("/", { headers: { accept } }));
+  assert.equal(waiting.status, 200);
+  const id = /^id: (.*)\nretry: /.exec(await waiting.text())![1]!;
+  await log.produce("prices", { value: "7.40" });
+  const reader = (await relay.fetch(at("/", { headers: { accept, "last-event-id": id } }))).body!.getReader();
+  for (let text = ""; !text.includes('"value":"7.40"');) text += new TextDecoder().decode((await reader.read()).value);
+  await reader.cancel();
 });
 
 test("relay worker serves its page, streams records, and closes the stream when the browser disconnects", async () => {
@@ -86,11 +103,12 @@ test("relay worker tells the browser to retry while no node is reachable", async
 
 test("table worker returns the latest value of a key", async () => {
   const table = await worker("table");
-  await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
   const get = async (path: string): Promise<[number, string]> => {
     const response = await table.fetch(at(path));
     return [response.status, await response.text()];
   };
+  assert.deepEqual(await get("/a%2Fb"), [404, "not found\n"]);
+  await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
   assert.deepEqual(await get("/a%2Fb"), [404, "not found\n"]);
   for (const name of ["Ada", "Grace"]) {
     await log.table("users").set("a/b", { name });

@@ -1,25 +1,52 @@
 /**
  * Verifies the Workers of `deploy/workers/` in workerd, the Cloudflare Workers runtime, including while their broker is
- * killed.
+ * killed. When the suite is selected by name, it also runs each example with `wrangler dev`.
  */
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createClient } from "../../adapters/web/client.ts";
+import { startBroker as startEmbeddedBroker } from "../../adapters/bun/testing.ts";
+import { ROOT } from "../../tools/paths.mjs";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal } from "../clients/checks.mjs";
 import { startHostileProxy } from "../client/http/hostile_proxy.ts";
-import { check, runChecks } from "./counted_checks.mjs";
-import { startWorkerd } from "./workerd.ts";
+import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
+import { readExamples, runSteps, startWrangler } from "./worker_examples.ts";
+import { startWorkerd, WRANGLER_CONFIG } from "./workerd.ts";
 
-const FUNCTIONS = ["webhook", "schedule", "relay", "table"].map((name) => `deploy/workers/${name}.ts`);
+const FUNCTIONS = Object.values(WRANGLER_CONFIG.env).map(({ main }) => `deploy/workers/${main}`);
 const EVENTS = 2_000;
 const CALLERS = 16;
 /** The broker is killed each time this many more webhooks have been acknowledged. */
 const KILL_EVERY = 700;
 
+async function checkReadme(folder: string): Promise<void> {
+  const examples = readExamples();
+  await check("every example has a Wrangler environment and commands in the README", () => {
+    const files = readdirSync(join(ROOT, "deploy/workers")).filter((file) => file.endsWith(".ts")).toSorted();
+    equal(examples.map(({ name }) => WRANGLER_CONFIG.env[name]?.main).toSorted(), files);
+  });
+  for (const example of examples) {
+    const { name } = example;
+    await check(`the README's commands for ${name} work on a fresh broker`, async () => {
+      await using broker = await startEmbeddedBroker();
+      using workerd = await startWorkerd(folder, [`deploy/workers/${name}.ts`], broker.http);
+      await runSteps(example, broker.http, workerd.url(name));
+    });
+    if (!IS_NAMED) continue;
+    await check(`the README's commands for ${name} work with wrangler dev`, async () => {
+      await using broker = await startEmbeddedBroker();
+      await using wrangler = await startWrangler(name, broker.http, join(folder, "wrangler"));
+      await runSteps(example, broker.http, wrangler.url);
+    });
+  }
+}
+
 async function run(): Promise<void> {
   await using folder = await createTemporaryDirectory();
+  await checkReadme(folder.path);
   const dataPath = join(folder.path, "data");
   let broker = await startBroker("bun", { dataPath });
   await using proxy = await startHostileProxy(broker.http);
@@ -71,10 +98,9 @@ async function run(): Promise<void> {
         equal(await (await fetch(`${workerd.url("table")}u1`)).text(), name);
       }
     });
-    await check("the scheduled Worker processes each event once", async () => {
-      // Use few events: a Worker's run time and requests are limited, and it leaves the rest to its next run.
-      await log.topics.delete("events");
-      await log.produce("events", ["paid", "sent"].map((value) => ({ value })));
+    await check("the scheduled Worker processes each job once", async () => {
+      // Use few jobs: a Worker's run time and requests are limited, and it leaves the rest to its next run.
+      await log.produce("signups", ["Ada", "Grace"].map((name) => ({ value: { name } })));
       const mails = async () => (await (await fetch(workerd.url("schedule"))).json() as { mails: number }).mails;
       equal([await mails(), await mails()], [2, 0]);
     });

@@ -1,12 +1,18 @@
 /** Runs Workers in workerd, the Cloudflare Workers runtime. */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { BUN, ROOT } from "../../tools/paths.mjs";
 import { cacheDirectory, CannotRun, install } from "./suite.mjs";
 
 const WORKERD = "workerd@1.20261211.1";
+/** The examples' own Wrangler configuration, so that a missing flag or variable fails here too. */
+export const WRANGLER_CONFIG: {
+  readonly compatibility_date: string;
+  readonly compatibility_flags: readonly string[];
+  readonly env: Readonly<Record<string, { readonly main: string; readonly vars: Readonly<Record<string, string>> }>>;
+} = JSON.parse(readFileSync(join(ROOT, "deploy/workers/wrangler.jsonc"), "utf8").replace(/^\s*\/\/.*$/gm, ""));
 
 function installWorkerd(): string {
   const folder = join(cacheDirectory(), WORKERD);
@@ -27,9 +33,12 @@ function writeConfig(folder: string, files: readonly string[], brokerUrl: string
     const { status, stdout, stderr } = spawnSync(BUN, args, { cwd: ROOT, encoding: "utf8" });
     if (status !== 0) throw new Error(stderr);
     writeFileSync(join(folder, `${name}.js`), stdout);
+    const { compatibility_date: date, compatibility_flags: flags, env } = WRANGLER_CONFIG;
+    const bindings = Object.entries({ ...env[name]?.vars, SENTINEL_URL: brokerUrl })
+      .map(([variable, text]) => `(name = "${variable}", text = "${text}")`);
     return `(name = "${name}", worker = (
-      modules = [(name = "${name}.js", esModule = embed "${name}.js")], compatibilityDate = "2026-04-01",
-      compatibilityFlags = ["nodejs_compat"], bindings = [(name = "SENTINEL_URL", text = "${brokerUrl}")],
+      modules = [(name = "${name}.js", esModule = embed "${name}.js")], compatibilityDate = "${date}",
+      compatibilityFlags = ${JSON.stringify(flags)}, bindings = [${bindings.join(", ")}],
       globalOutbound = "network"))`;
   });
   const sockets = names.map((name) => `(name = "${name}", address = "127.0.0.1:0", http = (), service = "${name}")`);

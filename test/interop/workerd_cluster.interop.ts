@@ -11,7 +11,7 @@ import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, type NodeProcess } from "../processes/cluster_processes.ts";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
-import type { ProcessedLease } from "./programs/price_worker.ts";
+import type { ProcessedJob } from "./programs/price_worker.ts";
 import { startWorkerd } from "./workerd.ts";
 
 const [RECORDS, KILLS, KILL_EVERY_MS] = IS_NAMED ? [100_000, 10, 10_000] : [6_000, 3, 2_000];
@@ -71,29 +71,27 @@ async function produceUnderKills(url: string, { nodes }: ClusterProcesses): Prom
   return stored;
 }
 
-/**
- * Runs two concurrent consumers until all records are acknowledged. Returns the acknowledged leases in processing
- * order.
- */
-async function consumeAll(url: string): Promise<ProcessedLease[]> {
-  const done: ProcessedLease[] = [];
+/** Runs two concurrent consumers until all records are processed. Returns the handler's calls in order. */
+async function consumeAll(url: string): Promise<ProcessedJob[]> {
+  const done: ProcessedJob[] = [];
+  const seen = new Set<number>();
   const counts = [0, 0];
   await Promise.all(counts.map((_, consumer) =>
     until(
       async () => {
         await pause(CONSUME_EVERY_MS);
-        for (const lease of await call<ProcessedLease[]>(url)) {
-          if (!lease.isAcknowledged) continue;
-          done.push(lease);
-          counts[consumer]! += lease.numbers.length;
+        for (const job of await call<ProcessedJob[]>(url)) {
+          done.push(job);
+          seen.add(job.number);
+          counts[consumer]! += 1;
         }
-        return counts[0]! + counts[1]! >= RECORDS;
+        return seen.size >= RECORDS;
       },
-      () => `all records are acknowledged; the consumers have ${counts.join(" and ")}`,
+      () => `all records are processed; the consumers have ${counts.join(" and ")}`,
       2 * (KILLS * KILL_EVERY_MS + HANG_MS_MAX),
     )
   ));
-  console.log(`        the consumers have acknowledged ${counts.join(" and ")} records`);
+  console.log(`        the consumers have processed ${counts.join(" and ")} records`);
   ensure(counts.every((count) => count > 0), "one consumer received all the records");
   return done.toSorted((left, right) => left.sequence - right.sequence);
 }
@@ -105,13 +103,16 @@ await runChecks(async () => {
   const urls = cluster.nodes.map(({ process }) => process.http).join();
   const log = createClient(urls);
   await log.topics.create("prices", { partitions: PARTITIONS });
+  // If a node is killed after granting a lease but before responding, the records are redelivered after the timeout.
+  await log.queue("prices", { group: "pricer" })
+    .configure({ ordering: "partition", visibilityTimeoutMs: 3_000, maxAttempts: null });
   using workerd = await startWorkerd(folder.path, FUNCTIONS, urls);
   const page = await openPage(chromium, workerd.url("relay"));
   try {
     await page.until("globalThis.prices");
     await page.run(READER);
     const url = workerd.url("price_worker");
-    const [stored, leases] = await Promise.all([
+    const [stored, jobs] = await Promise.all([
       produceUnderKills(`${url}produce`, cluster),
       consumeAll(`${url}consume`),
     ]);
@@ -122,9 +123,14 @@ await runChecks(async () => {
       }
       equal([found.flat().length, found], [RECORDS, stored]);
     });
-    await check("two lease consumers acknowledge each record once, in partition order", () => {
+    await check("two workers process the records in partition order, and repeat one only as a new attempt", () => {
       const found = emptyPartitions();
-      for (const { partition, numbers } of leases) found[partition]!.push(...numbers);
+      const attempts = new Map<number, number>();
+      for (const { partition, number, attempt } of jobs) {
+        if (!attempts.has(number)) found[partition]!.push(number);
+        ensure(attempt > (attempts.get(number) ?? 0), `attempt ${attempt} of record ${number} ran twice`);
+        attempts.set(number, attempt);
+      }
       equal(found, stored);
     });
     await check("EventSource receives each record once, in partition order", async () => {

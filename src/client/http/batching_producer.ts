@@ -5,6 +5,7 @@
 import { type AppendOutcome, appendRecords } from "./append_records.ts";
 import { ClientError } from "./client_error.ts";
 import type { Producer, ProducerOptions, RecordInput, RecordMetadata } from "./client_interface.ts";
+import type { Schedule } from "./record_codec.ts";
 import { type HttpTransport, pause } from "./transport.ts";
 
 /** Well below the broker's limits (`GET /v1/limits`), but large enough to amortize one fsync over many records. */
@@ -49,12 +50,13 @@ export class BatchingProducer implements Producer {
     return this.#capacity.promise.then(() => void (this.#permits += 1));
   }
 
-  send(record: RecordInput): Promise<RecordMetadata> {
+  /** With a `schedule`, the result has the scheduled record's id and due time instead of a position. */
+  send(record: RecordInput, schedule?: Schedule): Promise<RecordMetadata> {
     // No later `flush` will report this error, so an ignored promise must surface as an unhandled rejection.
     if (this.#isClosed) return Promise.reject(new ClientError("closed", `The producer of ${this.#topic} is closed`));
     let stored: Promise<RecordMetadata>;
     try {
-      stored = this.#add(record);
+      stored = this.#add(record, schedule);
     } catch (reason) {
       this.#failure ??= { reason };
       stored = Promise.reject(reason);
@@ -84,7 +86,7 @@ export class BatchingProducer implements Producer {
   }
 
   /** Queues the record. Throws synchronously if it cannot be queued. */
-  #add(record: RecordInput): Promise<RecordMetadata> {
+  #add(record: RecordInput, schedule: Schedule | undefined): Promise<RecordMetadata> {
     this.#options.signal?.throwIfAborted();
     if (this.#permits > 0) this.#permits -= 1;
     else if (this.#heldBytes >= this.#bufferBytes) {
@@ -92,14 +94,14 @@ export class BatchingProducer implements Producer {
         `${this.#bufferBytes}. Await producer.ready before each send`;
       throw new ClientError("buffer_full", message);
     }
-    const encoded = this.#transport.codec.encodeRecord(record);
+    const encoded = this.#transport.codec.encodeRecord(record, schedule);
     return new Promise((resolve, reject) => {
       this.#hold(encoded.length + RECORD_BYTES);
       this.#waiting.push({
         encoded,
         settle: (outcome) => {
           this.#hold(-encoded.length - RECORD_BYTES);
-          if ("offset" in outcome) return resolve(outcome);
+          if (!(outcome instanceof ClientError) && !("reason" in outcome)) return resolve(outcome);
           const reason = "reason" in outcome ? outcome.reason : outcome;
           this.#failure ??= { reason };
           reject(reason);

@@ -56,3 +56,16 @@ export function errorOfProblem(
   const code = String(problem["code"]);
   return new ClientError(code, String(problem["detail"] ?? code), { status, problem, retryAfterMs });
 }
+
+/** Returns `value` if it is an integer of at least `min`. Otherwise throws `invalid_parameter`. */
+export function checkInteger(name: string, value: number, min: number): number {
+  if (Number.isSafeInteger(value) && value >= min) return value;
+  throw new ClientError("invalid_parameter", `Invalid ${name} ${value}: expected an integer of at least ${min}`);
+}
+
+/** Throws `invalid_parameter` for an unknown option. Ignoring `delay` instead of `delayMs` would run a job early. */
+export function checkOptions(method: string, options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw new ClientError("invalid_parameter", `${method} has no option "${unknown}". It accepts ${names.join(", ")}`);
+}

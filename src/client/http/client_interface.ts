@@ -126,25 +126,19 @@ export interface Client {
    */
   consumePages(topic: string, options?: ConsumeOptions): AsyncIterableIterator<Page>;
   /**
-   * Consumes topics as a work queue shared by the workers of `group`. Each lease holds records of one partition.
-   * Delivery is at least once: the broker redelivers a record unless it is acknowledged before the lease expires, and
-   * never redelivers an acknowledged record.
+   * Returns a job queue on `topic`, whose jobs are JSON of the type `Data`. Sends no request. The topic and the group
+   * are created on first use.
    *
-   * @throws {ClientError} `inconsistent_group_protocol` if the group is in use by Kafka consumers or in another mode.
+   * @throws {ClientError} `invalid_topic` or `invalid_parameter` if a name is invalid.
    *
    * @example
    * ```ts
-   * for await (const lease of client.consumeLeases("mailer", "orders")) {
-   *   for (const record of lease.records) console.log(record.json());
-   *   await lease.ack();
-   * }
+   * const mails = client.queue<{ to: string }>("mails");
+   * await mails.enqueue({ to: "ada@example.org" });
+   * mails.work((job) => console.log(job.data.to), { concurrency: 10 });
    * ```
    */
-  consumeLeases(
-    group: string,
-    topics: string | readonly string[],
-    options?: LeaseOptions,
-  ): AsyncIterableIterator<Lease>;
+  queue<Data = unknown>(topic: string, options?: QueueOptions): Queue<Data>;
   /**
    * Returns a key-value view of a compacted topic. Sends no request. Reuse the result, because it caches records.
    *
@@ -376,80 +370,239 @@ export interface ConsumeOptions extends Omit<ReadOptions, "waitSeconds"> {
   readonly stream?: boolean | undefined;
 }
 
-/** Options for {@link Client.consumeLeases}. */
-export interface LeaseOptions extends CallOptions {
-  /**
-   * `ordered` (the default) leases a partition to one worker at a time. `share` leases it to many workers and does not
-   * preserve order.
-   */
-  readonly mode?: "ordered" | "share" | undefined;
-  /** The maximum number of records to acquire per request, up to 1,000. Defaults to 100. */
-  readonly limit?: number | undefined;
-  /** The lease duration in milliseconds, up to 12 hours. Defaults to 30,000. */
-  readonly leaseMs?: number | undefined;
-  /**
-   * The number of deliveries before a record is sent to the dead-letter topic, or null for unlimited. Defaults to 5 in
-   * `share` mode and to unlimited in `ordered` mode.
-   */
-  readonly attempts?: number | null | undefined;
-  /** Whether to wait for new records. Defaults to true. If false, iteration stops when no records are available. */
-  readonly follow?: boolean | undefined;
+/** Options for {@link Client.queue}. */
+export interface QueueOptions {
+  /** The group that tracks the jobs. Each group receives every job of the topic. Defaults to the topic's name. */
+  readonly group?: string | undefined;
 }
 
-/**
- * Records of one partition that belong to this worker until `expiresAt`. The methods resolve to false if the worker has
- * lost the lease, in which case another worker may receive the records.
- */
-export interface Lease {
+/** A job queue, returned by {@link Client.queue}. Delivery is at least once, so handlers must be idempotent. */
+export interface Queue<Data = unknown> {
   readonly topic: string;
-  readonly partition: number;
-  /** The delivery attempt, starting at 1. */
-  readonly attempt: number;
-  /** When the lease expires, as Unix time in milliseconds on the broker's clock. Updated by `extend`. */
-  readonly expiresAt: number;
-  readonly records: readonly StoredRecord[];
+  readonly group: string;
   /**
-   * Acknowledges `records`, or all records of the lease by default. Repeating an acknowledgment is safe.
+   * Adds a job, and resolves when the broker has stored it. Calls that are made together share a request, and keep their
+   * order, unless they have a `signal`.
+   *
+   * @throws {ClientError} `invalid_record` if JSON cannot represent `data`, or `too_large`.
    *
    * @example
    * ```ts
-   * if (!await lease.ack()) console.warn("Lease lost: the records may be processed again");
+   * await mails.enqueue({ to: "ada@example.org" }, { delayMs: 5_000, dedupId: "welcome-42" });
+   * await Promise.all(users.map((user) => mails.enqueue({ to: user.email })));
    * ```
    */
-  ack(records?: readonly StoredRecord[], options?: CallOptions): Promise<boolean>;
+  enqueue(
+    data: Data,
+    options: EnqueueOptions & ({ delayMs: number } | { deliverAt: Date | number }),
+  ): Promise<ScheduledJob>;
+  enqueue(data: Data, options?: EnqueueOptions): Promise<EnqueueResult>;
   /**
-   * Releases records for redelivery, or sends them to the dead-letter topic.
+   * Starts a worker that calls `handler` for each job, and renews the job's lease for as long as the handler runs.
+   *
+   * @throws {ClientError} `invalid_parameter` if an option is invalid.
    *
    * @example
    * ```ts
-   * await lease.nack({ delayMs: 5_000 });
+   * const worker = mails.work((job) => sendMail(job.data, job.signal), { concurrency: 10 });
+   * process.once("SIGTERM", () => worker.stop());
    * ```
    */
-  nack(options?: NackOptions): Promise<boolean>;
+  work(handler: JobHandler<Data>, options?: WorkOptions<Data>): QueueWorker;
   /**
-   * Sets the lease to expire `ms` milliseconds from now.
+   * Replaces all settings of the group, so omitted ones return to their defaults. A queue works without this call.
    *
    * @example
    * ```ts
-   * await lease.extend(60_000);
+   * await mails.configure({ maxAttempts: 10, backoff: { initialMs: 1_000, maxMs: 60_000 } });
    * ```
    */
-  extend(ms: number, options?: CallOptions): Promise<boolean>;
+  configure(settings: QueueSettings, options?: CallOptions): Promise<void>;
+  /**
+   * Cancels a delayed job, for all groups.
+   *
+   * @returns True if this call cancelled the job. False if the job is already due, or was already cancelled, possibly by
+   * an attempt of this call whose response was lost.
+   *
+   * @example
+   * ```ts
+   * const { scheduledId } = await mails.enqueue({ to: "ada@example.org" }, { delayMs: 60_000 });
+   * await mails.cancel(scheduledId);
+   * ```
+   */
+  cancel(scheduledId: string, options?: CallOptions): Promise<boolean>;
+  /**
+   * Counts the unfinished jobs of the group, in all of its topics.
+   *
+   * @example
+   * ```ts
+   * const { ready, inFlight, dead } = await mails.depth();
+   * ```
+   */
+  depth(options?: CallOptions): Promise<QueueDepth>;
+  /**
+   * Iterates over the dead letters that have not been redriven or purged, oldest first.
+   *
+   * @example
+   * ```ts
+   * for await (const { reason, record } of mails.deadLetters()) console.log(reason, record.text());
+   * ```
+   */
+  deadLetters(options?: CallOptions): AsyncIterableIterator<DeadLetter<Data>>;
+  /**
+   * Delivers dead letters to this group again, starting at attempt 1.
+   *
+   * @returns The number of jobs that this call redrove.
+   */
+  redrive(range?: DeadLetterRange): Promise<number>;
+  /**
+   * Discards dead letters.
+   *
+   * @returns The number of jobs that this call discarded.
+   */
+  purge(range?: DeadLetterRange): Promise<number>;
+  /**
+   * Stops the delivery of jobs to all workers of the group. Running jobs finish, and `enqueue` still works.
+   *
+   * @throws {ClientError} `unknown_group` if the queue has neither been configured nor polled.
+   */
+  pause(options?: CallOptions): Promise<void>;
+  /** Ends a pause. */
+  resume(options?: CallOptions): Promise<void>;
 }
 
-/** Options for {@link Lease.nack}. */
-export interface NackOptions extends CallOptions {
-  /** The records to release. Defaults to all records of the lease. */
-  readonly records?: readonly StoredRecord[] | undefined;
-  /** The delay before redelivery, in milliseconds. Defaults to 0. */
+/** Options for {@link Queue.enqueue}. */
+export interface EnqueueOptions extends CallOptions, Pick<RecordInput, "key" | "headers" | "dedupId"> {
+  /** Delays the job by this many milliseconds, up to 366 days. */
   readonly delayMs?: number | undefined;
-  /** Whether to send the records to the dead-letter topic instead of redelivering them. Defaults to false. */
-  readonly deadLetter?: boolean | undefined;
+  /** Delays the job until this time: a Date, or Unix time in milliseconds. */
+  readonly deliverAt?: Date | number | undefined;
+}
+
+/** The position of a job, or its schedule if it is delayed. */
+export type EnqueueResult = RecordMetadata | ScheduledJob;
+
+/** A delayed job. It gets its partition and offset when it is due. */
+export interface ScheduledJob {
+  /** The argument for {@link Queue.cancel}. */
+  readonly scheduledId: string;
+  /** When the job is due, as Unix time in milliseconds. */
+  readonly deliverAt: number;
+  /** True if an earlier job has the same `dedupId`, so that nothing was stored. */
+  readonly duplicate?: boolean;
+}
+
+/** Options for {@link Queue.work}. */
+export interface WorkOptions<Data = unknown> {
+  /** How many jobs run at the same time. Defaults to 1. */
+  readonly concurrency?: number | undefined;
+  /**
+   * How long a handler may run, in milliseconds, or Infinity. After that, the worker aborts `job.signal` and the attempt
+   * fails, but the handler keeps its slot until it settles. Defaults to 15 minutes.
+   */
+  readonly timeoutMs?: number | undefined;
+  /** How long `stop` waits for running jobs, in milliseconds. Defaults to 25,000. */
+  readonly graceMs?: number | undefined;
+  /** Whether to stop when no job is ready, as a cron trigger should. Defaults to false. */
+  readonly drain?: boolean | undefined;
+  /** Aborting this signal is the same as calling `stop`. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Called when a handler throws anything but `RetryAfter`, a job times out (`timed_out`) or loses its lease
+   * (`lease_fenced`), or a request fails after its retries. `job` is undefined if a poll failed or a record is not JSON.
+   * Defaults to `console.error`.
+   */
+  readonly onError?: ((error: unknown, job: Job<Data> | undefined) => unknown) | undefined;
+}
+
+/** A running worker, returned by {@link Queue.work}. `await using` stops it automatically. */
+export interface QueueWorker extends AsyncDisposable {
+  /**
+   * Resolves when the worker has stopped. Rejects if its first poll fails, for example because the URL or the token is
+   * wrong, and with `drain` if any poll fails. Otherwise the worker reports errors to `onError` and continues.
+   */
+  readonly done: Promise<void>;
+  /**
+   * Stops acquiring jobs, releases those that have not started, and waits `graceMs` for the others. Then it aborts their
+   * signals and returns them to the queue, which counts as an attempt. Returns `done`.
+   */
+  stop(): Promise<void>;
+}
+
+/** The settings of a queue's group. See {@link Queue.configure}. */
+export interface QueueSettings {
+  /** The topics of the group, if it has more than this queue's. */
+  readonly topics?: readonly string[] | undefined;
+  /** `none` (the default), or one job at a time and in order for each `partition` or each `key`. */
+  readonly ordering?: "none" | "partition" | "key" | undefined;
+  /** How long a lease lasts unless it is renewed, in milliseconds, up to 12 hours. Defaults to 30,000. */
+  readonly visibilityTimeoutMs?: number | undefined;
+  /** The deliveries before a job is dead-lettered, up to 100, or null for unlimited. Defaults to 5. */
+  readonly maxAttempts?: number | null | undefined;
+  /** The retry delay in milliseconds. It doubles from `initialMs` (10,000) to `maxMs` (900,000), with jitter. */
+  readonly backoff?: { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined } | undefined;
+  /** Where a new group starts. Defaults to `earliest`. */
+  readonly start?: "earliest" | "latest" | undefined;
+  /** Whether unfinished jobs outlive the topic's `retention.ms`. Defaults to false. */
+  readonly retainUnfinished?: boolean | undefined;
+  /** Makes the broker POST the jobs to a URL. Handle them with `receive`. */
+  readonly push?: PushSettings | undefined;
+}
+
+/** The push subscription of a queue. */
+export interface PushSettings {
+  readonly url: string;
+  /** The signing secret (`whsec_…`), or two while it is being rotated. */
+  readonly secrets: readonly string[];
+  /** The maximum number of jobs per request. Defaults to 1. */
+  readonly batchSize?: number | undefined;
+  /** The maximum number of concurrent requests, up to 100. Defaults to 10. */
+  readonly concurrency?: number | undefined;
+  /** A rate limit. Defaults to null, which is unlimited. */
+  readonly ratePerSecond?: number | null | undefined;
+  /** The timeout of a request in milliseconds. Defaults to 30,000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The result of {@link Queue.depth}. Jobs that were enqueued with a delay are counted only once they are due. */
+export interface QueueDepth {
+  /** Jobs that wait for a worker. */
+  readonly ready: number;
+  /** Jobs that a worker holds. */
+  readonly inFlight: number;
+  /** Jobs that wait for a retry. */
+  readonly delayed: number;
+  /** Dead letters that have not been redriven or purged. */
+  readonly dead: number;
+  /** Jobs that retention deleted before they were finished. */
+  readonly expired: number;
+  /** The age of the oldest ready job in milliseconds: 0 if there is none, and null if it is unknown. */
+  readonly oldestReadyMs: number | null;
+  readonly paused: boolean;
+  /** Why the broker cannot deliver or dead-letter jobs, or null. */
+  readonly problem: string | null;
+}
+
+/** A job that has used up its attempts, or whose handler threw `NonRetryable`. */
+export interface DeadLetter<Data = unknown> {
+  /** The position in the dead-letter topic, for {@link DeadLetterRange.upTo}. */
+  readonly offset: number;
+  /** The message of the last error, if there was one. */
+  readonly reason: string | null;
+  readonly attempts: number;
+  /** The job's key, value and headers. `record.json()` returns its data, unless it failed for not being JSON. */
+  readonly record: StoredRecord<Data>;
+}
+
+/** Options for {@link Queue.redrive} and {@link Queue.purge}. */
+export interface DeadLetterRange extends CallOptions {
+  /** The offset of the last dead letter to include. Defaults to all. */
+  readonly upTo?: number | undefined;
 }
 
 /** One delivery of a job to its handler. */
 export interface Job<Data = unknown> {
-  /** Identifies the job within its queue, and is the same in every attempt. Use it to make side effects idempotent. */
+  /** Identifies the job, and is the same in every attempt until it is redriven. Use it for idempotent side effects. */
   readonly id: string;
   /** The record's value, parsed as JSON. It is not validated against `Data`. */
   readonly data: Data;
@@ -649,7 +802,7 @@ export type KnownErrorCode =
   | "unexpected_response"
   /** The producer's buffer is full. Await `ready` before each `send`. */
   | "buffer_full"
-  /** The producer is closed. */
+  /** The producer is closed, or the worker has stopped. */
   | "closed"
   | "timed_out"
   | "forbidden_origin"
@@ -664,6 +817,7 @@ export type KnownErrorCode =
   | "invalid_request"
   | "invalid_topic"
   | "key_index_behind"
+  | "lease_fenced"
   | "not_enough_replicas"
   | "not_leader"
   | "offset_out_of_range"
@@ -678,6 +832,7 @@ export type KnownErrorCode =
   | "topic_not_compacted"
   | "token_expired"
   | "unauthenticated"
+  | "unknown_group"
   | "unknown_partition"
   | "unknown_topic";
 

@@ -10,12 +10,12 @@ import type {
   ClientOptions,
   ConsumeOptions,
   JsonTopic,
-  Lease,
-  LeaseOptions,
   Page,
   ProduceOptions,
   Producer,
   ProducerOptions,
+  Queue,
+  QueueOptions,
   ReadOptions,
   RecordInput,
   RecordMetadata,
@@ -24,8 +24,8 @@ import type {
 } from "./client_interface.ts";
 import { JsonTopicView, withJsonValues } from "./json_topic.ts";
 import { KeyTable } from "./key_table.ts";
-import { consumeLeases } from "./lease_consumer.ts";
 import { consumePages, readPage } from "./page_reader.ts";
+import { JobQueue } from "./queue.ts";
 import type { RecordCodec } from "./record_codec.ts";
 import { type ClientPlatform, HttpTransport } from "./transport.ts";
 import { TopicAdmin } from "./topic_admin.ts";
@@ -81,12 +81,8 @@ export class HttpClient implements Client {
     return consumePages(this.#transport, topic, options);
   }
 
-  consumeLeases(
-    group: string,
-    topics: string | readonly string[],
-    options: LeaseOptions = {},
-  ): AsyncGenerator<Lease, undefined, undefined> {
-    return consumeLeases(this.#transport, group, topics, options);
+  queue<Data = unknown>(topic: string, { group = topic }: QueueOptions = {}): Queue<Data> {
+    return new JobQueue(this.#transport, topic, group);
   }
 
   table(topic: string): Table {

@@ -18,6 +18,15 @@ export function stringifyStrictly(root: unknown): string {
   });
 }
 
+/** Plain `JSON.stringify` would send NaN and Infinity as null, which resets a setting or makes it unlimited. */
+export function settingsJson(what: string, settings: object): string {
+  try {
+    return stringifyStrictly(settings);
+  } catch (cause) {
+    throw new ClientError("invalid_request", `Invalid ${what}: ${(cause as Error).message}`, { cause });
+  }
+}
+
 /** The built-in type of a value. Unlike `instanceof`, it also works for values of another realm (iframe, Jest). */
 export function typeTag(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);

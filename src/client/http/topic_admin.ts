@@ -1,7 +1,7 @@
 import { ClientError } from "./client_error.ts";
 import type { CallOptions, Topic, TopicChange, Topics, TopicSettings, TopicSummary } from "./client_interface.ts";
 import { type HttpTransport, pathWith, topicPath } from "./transport.ts";
-import { stringifyStrictly } from "./strict_json.ts";
+import { settingsJson } from "./strict_json.ts";
 
 const JSON_BODY = { "content-type": "application/json" };
 
@@ -54,16 +54,7 @@ export class TopicAdmin implements Topics {
   }
 
   #send(method: string, name: string, settings: object, { signal }: CallOptions = {}): Promise<Topic> {
-    const body = new TextEncoder().encode(settingsJson(settings));
+    const body = new TextEncoder().encode(settingsJson("topic settings", settings));
     return this.#transport.json({ method, path: topicPath(name), headers: JSON_BODY, body, signal });
-  }
-}
-
-/** Plain `JSON.stringify` would send NaN and Infinity as null, which resets a config to its default. */
-function settingsJson(settings: object): string {
-  try {
-    return stringifyStrictly(settings);
-  } catch (cause) {
-    throw new ClientError("invalid_request", `Invalid topic settings: ${(cause as Error).message}`, { cause });
   }
 }

@@ -369,6 +369,11 @@ function parse(bytes: Uint8Array): unknown {
   return JSON.parse(new TextDecoder().decode(bytes));
 }
 
+export function jsonRequest(method: string, path: string, body: object, signal: AbortSignal | undefined): HttpRequest {
+  const headers = { "content-type": "application/json" };
+  return { method, path, headers, body: new TextEncoder().encode(JSON.stringify(body)), signal };
+}
+
 /** Appends the defined query parameters to `path`. */
 export function pathWith(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const pairs = Object.entries(query).filter(([, value]) => value !== undefined);

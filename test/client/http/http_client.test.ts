@@ -64,46 +64,6 @@ for (const [name, codec] of Object.entries(CODECS)) {
   });
 }
 
-for (const [name, codec] of Object.entries(CODECS)) {
-  test(`${name}: consumeLeases shares records among workers without loss or duplicates`, async () => {
-    await using broker = await startBroker({ partitions: 3 });
-    const { log, assertNoTimers } = testClient(broker.http, {}, codec);
-    await log.produce("jobs", Array.from({ length: 30 }, (_, at) => ({ value: at, partition: at % 3 })));
-    const done: number[] = [];
-    const work = async (): Promise<void> => {
-      for await (const lease of log.consumeLeases("workers", "jobs", { limit: 4, follow: false })) {
-        const [first, ...rest] = lease.records;
-        assert.equal(await lease.ack([first!]), true);
-        // On the first attempt, nack the remaining records so that they are redelivered.
-        if (lease.attempt === 1 && rest.length > 0) assert.equal(await lease.nack({ records: rest }), true);
-        else assert.equal(rest.length === 0 || await lease.ack(), true);
-        done.push(...(lease.attempt === 1 ? [first!] : lease.records).map((record) => record.json<number>()));
-        // An ack is idempotent, but nacked records can no longer be acknowledged.
-        assert.equal(await lease.ack(), lease.attempt > 1 || rest.length === 0);
-      }
-    };
-    // A worker exits when all remaining records are leased to the other one, so repeat until all are processed.
-    while (done.length < 30) await Promise.all([work(), work()]);
-    assert.deepEqual(done.toSorted((left, right) => left - right), Array.from({ length: 30 }, (_, at) => at));
-    assertNoTimers();
-  });
-}
-
-test("consumeLeases delivers a new record immediately, and lease.extend postpones the expiry", async () => {
-  await using broker = await startBroker();
-  const { log } = testClient(broker.http);
-  await log.topics.create("jobs");
-  const leases = log.consumeLeases("workers", ["jobs"], { leaseMs: 60_000 });
-  const next = leases.next();
-  await log.produce("jobs", { value: "a" });
-  const lease = (await next).value!;
-  assert.deepEqual([lease.topic, lease.attempt, lease.records[0]!.text()], ["jobs", 1, "a"]);
-  const before = lease.expiresAt;
-  assert.equal(await lease.extend(600_000), true);
-  assert.ok(lease.expiresAt > before + 500_000);
-  await leases.return(undefined);
-});
-
 test("consume from latest misses no record produced after its first response", async () => {
   await using broker = await startBroker();
   const { log, requests } = testClient(broker.http);

@@ -6,16 +6,14 @@ import { env } from "node:process";
 import { createClient } from "../../../adapters/web/client.ts";
 
 const log = createClient(env["SENTINEL_URL"]!);
-/** If a node is killed after granting a lease but before responding, the records are redelivered after this time. */
-const LEASE_MS = 3_000;
 
-/** A lease that a consumer has processed. */
-export interface ProcessedLease {
+/** One call of the job handler. */
+export interface ProcessedJob {
   readonly partition: number;
-  readonly numbers: readonly number[];
+  readonly number: number;
+  readonly attempt: number;
   /** The processing order. Both consumers run in one isolate and share the counter. */
   readonly sequence: number;
-  readonly isAcknowledged: boolean;
 }
 
 let nextSequence = 0;
@@ -27,17 +25,11 @@ async function produce(numbers: readonly number[]): Promise<number[]> {
   return (await results).map(({ partition }) => partition);
 }
 
-async function consume(): Promise<ProcessedLease[]> {
-  const processed: ProcessedLease[] = [];
-  for await (const lease of log.consumeLeases("pricer", "prices", { follow: false, limit: 500, leaseMs: LEASE_MS })) {
-    const numbers = lease.records.map((record) => Number(record.text()));
-    processed.push({
-      partition: lease.partition,
-      numbers,
-      sequence: nextSequence++,
-      isAcknowledged: await lease.ack(),
-    });
-  }
+async function consume(): Promise<ProcessedJob[]> {
+  const processed: ProcessedJob[] = [];
+  await log.queue<number>("prices", { group: "pricer" }).work(({ record, data, attempt }) => {
+    processed.push({ partition: record.partition, number: data, attempt, sequence: nextSequence++ });
+  }, { concurrency: 500, drain: true, onError: () => {} }).done;
   return processed;
 }
 
