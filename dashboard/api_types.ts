@@ -89,7 +89,38 @@ export interface SearchResponse {
   readonly problems?: readonly { readonly detail: string }[];
 }
 
-export interface GroupRow {
+/** The fields that only the groups of job queues have. */
+export interface QueueSummary {
+  readonly depth: {
+    readonly ready: number;
+    readonly inFlight: number;
+    readonly delayed: number;
+    readonly dead: number;
+  };
+  readonly expired: number;
+  readonly oldestReadyMs: number | null;
+  readonly paused: boolean;
+  readonly problem: string | null;
+}
+
+export interface QueueSettings {
+  readonly ordering: string;
+  readonly visibilityTimeoutMs: number;
+  readonly maxAttempts: number | null;
+  readonly backoff: { readonly initialMs: number; readonly maxMs: number };
+  readonly retainUnfinished: boolean;
+  readonly push?: { readonly url: string } | null;
+}
+
+export interface DeadLetterPage {
+  /** The dead-letter topic. */
+  readonly topic: string;
+  readonly records: readonly LogRecord[];
+  readonly next: number;
+  readonly end: number;
+}
+
+export interface GroupRow extends Partial<QueueSummary> {
   readonly group: string;
   readonly state: string;
   readonly members: number;
@@ -98,7 +129,7 @@ export interface GroupRow {
   readonly advancedAt?: number;
 }
 
-export interface Group {
+export interface Group extends Partial<QueueSummary> {
   readonly group: string;
   readonly state: string;
   readonly generation: number;
@@ -111,6 +142,9 @@ export interface Group {
     readonly advancedAt?: number;
   }[];
   readonly leases: readonly Lease[];
+  readonly settings?: QueueSettings | null;
+  readonly owner?: string | null;
+  readonly topics?: readonly (Pick<QueueSummary, "depth"> & { readonly topic: string })[];
 }
 
 /** A range of records leased to an HTTP worker. */

@@ -54,3 +54,26 @@ export function formatTime(timeMs: number): string {
 export function plural(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
+
+const TIME_UNITS = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], ["second", 1_000]] as const;
+const SIZE_UNITS = [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10]] as const;
+
+/** Formats a duration that somebody configured, such as `7 days` or `1.5 hours`. */
+export function formatInterval(ms: number): string {
+  const [unit, size] = TIME_UNITS.find(([, each]) => ms >= each) ?? [];
+  if (size === undefined) return `${ms} ms`;
+  const count = Math.round(10 * ms / size) / 10;
+  return `${INTEGER_FORMAT.format(count)} ${unit}${count === 1 ? "" : "s"}`;
+}
+
+/** Formats the value of a topic config in the unit of its name. Returns null if there is no better form. */
+export function formatConfig(name: string, value: string | null): string | null {
+  const unit = /\.(ms|bytes)$/.exec(name)?.[1];
+  if (unit === undefined || value === null || !/^-?\d+$/.test(value)) return null;
+  const number = Number(value);
+  if (number === -1 || number >= Number.MAX_SAFE_INTEGER) return "unlimited";
+  if (number <= 0) return null;
+  if (unit === "ms") return formatInterval(number);
+  const [sizeUnit, size] = SIZE_UNITS.find(([, each]) => number >= each) ?? ["B", 1];
+  return `${Math.round(10 * number / size) / 10} ${sizeUnit}`;
+}

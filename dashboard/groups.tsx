@@ -1,8 +1,18 @@
 import { useState } from "preact/hooks";
-import type { Group, GroupOffset, Lease, Topic } from "./api_types.ts";
+import type { Group, GroupOffset, GroupRow, Lease, QueueSummary, Topic } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
 import { Action, ErrorMessage, Search, Status, ViewHeader } from "./parts.tsx";
 import { usePolling } from "./use_polling.ts";
+import {
+  DeadLetters,
+  isQueue,
+  PauseButton,
+  queueAlerts,
+  QueueDepth,
+  QueueSettingsList,
+  QueueState,
+  QueueTable,
+} from "./queue.tsx";
 import { linkTo } from "./route.ts";
 import { node, useGroups } from "./state.ts";
 import { Table } from "./table.tsx";
@@ -21,46 +31,93 @@ export function Groups() {
         <Search label="Filter by group or topic" value={text} onInput={setText} />
       </ViewHeader>
       <ErrorMessage error={error} />
-      <section>
-        <p class="quiet">{groups === undefined ? "Loading…" : plural(shown.length, "group")}</p>
-        {groups !== undefined && (
-          <Table
-            label="Consumer groups"
-            rows={shown}
-            keyOf={({ group }) => group}
-            sortedBy="Lag"
-            empty={wanted === "" ? "No consumer groups." : `No group or topic name contains “${text}”.`}
-            columns={[
-              {
-                title: "Group",
-                sortKey: ({ group }) => group,
-                render: ({ group }) => <a href={linkTo("groups", group)}>{group}</a>,
-              },
-              { title: "Lag", isNumber: true, sortKey: ({ lag }) => lag, render: ({ lag }) => formatCount(lag) },
-              {
-                title: "Last progress",
-                isNumber: true,
-                sortKey: ({ advancedAt }) => advancedAt ?? 0,
-                render: ({ advancedAt }) => formatAge(advancedAt),
-              },
-              {
-                title: "Members",
-                isNumber: true,
-                sortKey: ({ members }) => members,
-                render: ({ members }) => formatCount(members),
-              },
-              { title: "Topics", isOptional: true, render: ({ topics }) => <TopicLinks names={topics} /> },
-              {
-                title: "State",
-                isOptional: true,
-                sortKey: ({ state }) => state,
-                render: ({ state }) => <GroupState state={state} />,
-              },
-            ]}
-          />
-        )}
-      </section>
+      <p class="quiet">{groups === undefined ? "Loading…" : plural(shown.length, "group")}</p>
+      {groups !== undefined && (
+        <GroupTables
+          groups={shown}
+          empty={wanted === "" ? "No consumer groups." : `No group or topic name contains “${text}”.`}
+        />
+      )}
     </>
+  );
+}
+
+/** The groups that consume a topic. Their counts also include their other topics. */
+export function TopicConsumers({ topic }: { topic: string }) {
+  const { value: groups, error } = useGroups();
+  if (groups === undefined) return error === null ? <p class="quiet">Loading…</p> : <ErrorMessage error={error} />;
+  const shown = groups.filter(({ topics }) => topics.includes(topic));
+  return (
+    <>
+      <ErrorMessage error={error} />
+      <GroupTables groups={shown} empty="No group has committed an offset in this topic." />
+      {shown.some(({ topics }) => topics.length > 1) && <p class="quiet">The counts cover all topics of each group.</p>}
+    </>
+  );
+}
+
+function GroupTables({ groups, empty }: { groups: readonly GroupRow[]; empty: string }) {
+  const queues = groups.filter(isQueue);
+  const others = groups.filter((group) => !isQueue(group));
+  return (
+    <>
+      {groups.length === 0 && (
+        <section>
+          <p class="quiet">{empty}</p>
+        </section>
+      )}
+      {queues.length > 0 && (
+        <section>
+          <h2>Queues</h2>
+          <QueueTable queues={queues} />
+        </section>
+      )}
+      {others.length > 0 && (
+        <section>
+          <h2>Consumers</h2>
+          <ConsumerTable groups={others} />
+        </section>
+      )}
+    </>
+  );
+}
+
+function ConsumerTable({ groups }: { groups: readonly GroupRow[] }) {
+  return (
+    <Table
+      label="Consumer groups"
+      rows={groups}
+      keyOf={({ group }) => group}
+      sortedBy="Lag"
+      empty=""
+      columns={[
+        {
+          title: "Group",
+          sortKey: ({ group }) => group,
+          render: ({ group }) => <a href={linkTo("groups", group)}>{group}</a>,
+        },
+        { title: "Lag", isNumber: true, sortKey: ({ lag }) => lag, render: ({ lag }) => formatCount(lag) },
+        {
+          title: "Last progress",
+          isNumber: true,
+          sortKey: ({ advancedAt }) => advancedAt ?? 0,
+          render: ({ advancedAt }) => formatAge(advancedAt),
+        },
+        {
+          title: "Members",
+          isNumber: true,
+          sortKey: ({ members }) => members,
+          render: ({ members }) => formatCount(members),
+        },
+        { title: "Topics", isOptional: true, render: ({ topics }) => <TopicLinks names={topics} /> },
+        {
+          title: "State",
+          isOptional: true,
+          sortKey: ({ state }) => state,
+          render: ({ state }) => <GroupState state={state} />,
+        },
+      ]}
+    />
   );
 }
 
@@ -102,6 +159,7 @@ export function GroupView({ name }: { name: string }) {
     return { group, offsets };
   };
   const { value, error, reload } = usePolling(load, 3_000, [name]);
+  const queue = value !== undefined && isQueue(value.group) ? value.group : undefined;
   return (
     <>
       <ViewHeader
@@ -111,30 +169,57 @@ export function GroupView({ name }: { name: string }) {
           </>
         }
       >
-        {value !== undefined && <GroupState state={value.group.state} />}
+        {queue !== undefined
+          ? <QueueState queue={queue} />
+          : value !== undefined && <GroupState state={value.group.state} />}
         {value !== undefined && node.value?.dashboardWrite && (
-          <ResetOffsets
-            path={path}
-            value={value}
-            onDone={reload}
-          />
+          <div class="actions">
+            {queue !== undefined && <PauseButton path={path} paused={queue.paused} onDone={reload} />}
+            <ResetOffsets path={path} value={value} onDone={reload} />
+          </div>
         )}
       </ViewHeader>
       <ErrorMessage error={error} />
-      <section>
-        <h2>Offsets</h2>
-        <Offsets value={value} />
-      </section>
-      <section>
-        <h2>Members</h2>
-        <Members value={value} />
-      </section>
-      {value !== undefined && value.group.leases.length > 0 && (
+      {queue !== undefined ? <QueueSections path={path} queue={queue} onDone={reload} /> : (
+        <>
+          <section>
+            <h2>Offsets</h2>
+            <Offsets value={value} />
+          </section>
+          <section>
+            <h2>Members</h2>
+            <Members value={value} />
+          </section>
+        </>
+      )}
+    </>
+  );
+}
+
+function QueueSections({ path, queue, onDone }: { path: string; queue: Group & QueueSummary; onDone: () => void }) {
+  const alerts = queueAlerts(queue.group, queue);
+  return (
+    <>
+      {alerts.length > 0 && (
+        <ul class="attention">
+          {alerts.map(({ text, kind = "bad" }) => (
+            <li key={text}>
+              <Status kind={kind}>{text}</Status>
+            </li>
+          ))}
+        </ul>
+      )}
+      <QueueDepth queue={queue} />
+      {queue.topics?.filter(({ depth }) => depth.dead > 0).map(({ topic, depth }) => (
+        <DeadLetters key={topic} path={path} topic={topic} count={depth.dead} onDone={onDone} />
+      ))}
+      {queue.leases.length > 0 && (
         <section>
           <h2>Leases</h2>
-          <Leases leases={value.group.leases} />
+          <Leases leases={queue.leases} />
         </section>
       )}
+      <QueueSettingsList group={queue} />
     </>
   );
 }
@@ -227,15 +312,22 @@ function Leases({ leases }: { leases: readonly Lease[] }) {
       keyOf={({ topic, partition, generation }) => `${topic}-${partition}-${generation}`}
       empty=""
       columns={[
-        { title: "Topic", sortKey: ({ topic }) => topic, render: ({ topic }) => topic },
-        { title: "Partition", isNumber: true, sortKey: (row) => -row.partition, render: (row) => row.partition },
+        { title: "Topic", isOptional: true, sortKey: ({ topic }) => topic, render: ({ topic }) => topic },
+        {
+          title: "Partition",
+          isNumber: true,
+          isOptional: true,
+          sortKey: (row) => -row.partition,
+          render: (row) => row.partition,
+        },
         {
           title: "Offsets",
           isNumber: true,
-          render: ({ first, last }) => `${formatInteger(first)} to ${formatInteger(last)}`,
+          render: ({ first, last }) =>
+            first === last ? formatInteger(first) : `${formatInteger(first)} to ${formatInteger(last)}`,
         },
         {
-          title: "Unacknowledged",
+          title: "Jobs",
           isNumber: true,
           sortKey: ({ records }) => records,
           render: ({ records }) => formatCount(records),

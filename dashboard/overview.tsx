@@ -1,6 +1,7 @@
 import type { Cluster, GroupRow, NodeState } from "./api_types.ts";
 import { Chart, minutes } from "./chart.tsx";
-import { type Stat, Stats, Status, ViewHeader } from "./parts.tsx";
+import { type Alert, type Stat, Stats, Status, ViewHeader } from "./parts.tsx";
+import { isQueue, queueAlerts, unfinishedJobs } from "./queue.tsx";
 import { linkTo } from "./route.ts";
 import { type LiveTopic, node, useCluster, useGroups, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
@@ -13,10 +14,12 @@ const WINDOWS = [5, 15, 60] as const;
  * A group is reported as stalled if it has members and lag but its committed offsets have not advanced for this long.
  */
 const STALLED_MS = 60_000;
+/** A group without members may belong to a batch job, so it is reported only as a warning, and only above this lag. */
+const UNATTENDED_LAG_MIN = 1_000;
 const DISK_PERCENT_MAX = 85;
 const EVENT_LOOP_MS_MAX = 1_000;
 
-/** The overview page: alerts, throughput, the busiest topics and the groups with the highest lag. */
+/** The overview page: alerts, throughput, the busiest topics and the groups with the largest backlogs. */
 export function Overview() {
   const topics = useTopics();
   const groups = useGroups();
@@ -63,7 +66,7 @@ export function Overview() {
             <BusiestTopics topics={topics.value} />
           </section>
           <section>
-            <h2>Highest consumer lag</h2>
+            <h2>Largest backlogs</h2>
             <LaggingGroups groups={groups.value} />
           </section>
         </div>
@@ -87,7 +90,7 @@ function summaryStats(topics: readonly LiveTopic[], groups: readonly GroupRow[])
     {
       name: "Consumer groups",
       value: formatCount(groups.length),
-      note: `total lag ${formatCount(groups.reduce((all, { lag }) => all + lag, 0))}`,
+      note: `total backlog ${formatCount(groups.reduce((all, group) => all + backlogOf(group), 0))}`,
     },
   ];
 }
@@ -176,27 +179,32 @@ function BusiestTopics({ topics }: { topics: readonly LiveTopic[] | undefined })
   );
 }
 
+/** The unfinished jobs of a queue, or the lag of any other group. */
+function backlogOf(group: GroupRow): number {
+  return isQueue(group) ? unfinishedJobs(group) : group.lag;
+}
+
 function LaggingGroups({ groups }: { groups: readonly GroupRow[] | undefined }) {
   if (groups === undefined) return <p class="quiet">Loading…</p>;
   return (
     <Table
-      label="Highest consumer lag"
-      rows={[...groups].sort((left, right) => right.lag - left.lag).slice(0, ROWS)}
+      label="Largest backlogs"
+      rows={[...groups].sort((left, right) => backlogOf(right) - backlogOf(left)).slice(0, ROWS)}
       keyOf={({ group }) => group}
       empty="No consumer groups."
       columns={[
         { title: "Group", render: ({ group }) => <a href={linkTo("groups", group)}>{group}</a> },
-        { title: "Lag", isNumber: true, render: ({ lag }) => formatCount(lag) },
-        { title: "Members", isNumber: true, isOptional: true, render: ({ members }) => formatCount(members) },
+        { title: "Backlog", isNumber: true, render: (row) => plural(backlogOf(row), isQueue(row) ? "job" : "record") },
+        {
+          title: "Members",
+          isNumber: true,
+          isOptional: true,
+          render: (row) => isQueue(row) ? "–" : formatCount(row.members),
+        },
         { title: "Last progress", isNumber: true, render: ({ advancedAt }) => formatAge(advancedAt) },
       ]}
     />
   );
-}
-
-interface Alert {
-  readonly text: string;
-  readonly link: string;
 }
 
 function Alerts({ alerts, isKnown }: { alerts: readonly Alert[]; isKnown: boolean }) {
@@ -210,13 +218,14 @@ function Alerts({ alerts, isKnown }: { alerts: readonly Alert[]; isKnown: boolea
   }
   return (
     <ul class="attention">
-      {alerts.slice(0, ROWS).map(({ text, link }) => (
-        <li key={text}>
-          <Status kind="bad">
-            <a href={link}>{text}</a>
-          </Status>
-        </li>
-      ))}
+      {alerts.toSorted((left, right) => Number(left.kind === "warn") - Number(right.kind === "warn")).slice(0, ROWS)
+        .map(({ text, link, kind = "bad" }) => (
+          <li key={text}>
+            <Status kind={kind}>
+              <a href={link}>{text}</a>
+            </Status>
+          </li>
+        ))}
       {alerts.length > ROWS && <li>{plural(alerts.length - ROWS, "more alert")}</li>}
     </ul>
   );
@@ -258,11 +267,14 @@ function resourceAlerts(state: NodeState | null, topics: readonly LiveTopic[], g
       link: linkTo("topics", name, "partitions"),
     });
   }
-  for (const { group, lag, members, advancedAt } of groups) {
-    const stalledMs = Date.now() - (advancedAt ?? Date.now());
-    if (lag === 0 || members === 0 || stalledMs < STALLED_MS) continue;
-    const text = `${group} has a lag of ${plural(lag, "record")} and has been stalled for ${formatDuration(stalledMs)}`;
-    alerts.push({ text, link: linkTo("groups", group) });
-  }
-  return alerts;
+  return [...alerts, ...groups.flatMap((group) => isQueue(group) ? queueAlerts(group.group, group) : lagAlerts(group))];
+}
+
+function lagAlerts({ group, lag, members, advancedAt }: GroupRow): Alert[] {
+  const link = linkTo("groups", group);
+  const subject = `${group} has a lag of ${plural(lag, "record")}`;
+  const stalledMs = Date.now() - (advancedAt ?? (members === 0 ? 0 : Date.now()));
+  if (lag === 0 || stalledMs < STALLED_MS) return [];
+  if (members > 0) return [{ text: `${subject} and has been stalled for ${formatDuration(stalledMs)}`, link }];
+  return lag < UNATTENDED_LAG_MIN ? [] : [{ text: `${subject} and no members`, link, kind: "warn" }];
 }

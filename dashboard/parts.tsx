@@ -7,6 +7,13 @@ export function Status({ kind, children }: { kind: "good" | "bad" | "warn" | "qu
   return <span class={`mark ${kind}`}>{children}</span>;
 }
 
+export interface Alert {
+  readonly text: string;
+  readonly link: string;
+  /** Defaults to `bad`. */
+  readonly kind?: "bad" | "warn";
+}
+
 export function ErrorMessage({ error }: { error: Error | null }) {
   return error === null ? null : <p class="error" role="alert">{error.message}</p>;
 }
@@ -73,14 +80,19 @@ export interface ActionProps {
   readonly isDangerous?: boolean;
   /** Performs the action. If it rejects, the dialog shows the error message. */
   readonly run: (form: FormData) => Promise<void>;
+  readonly onOpen?: () => void;
   readonly children: ComponentChildren;
 }
 
 /** A button that opens a confirmation dialog and runs the action when the dialog is submitted. */
-export function Action({ title, isDangerous = false, run, children }: ActionProps) {
+export function Action({ title, isDangerous = false, run, onOpen, children }: ActionProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [error, setError] = useState<Error | null>(null);
   const [isBusy, setBusy] = useState(false);
+  const open = (): void => {
+    onOpen?.();
+    dialog.current?.showModal();
+  };
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     setBusy(true);
@@ -95,7 +107,7 @@ export function Action({ title, isDangerous = false, run, children }: ActionProp
   };
   return (
     <>
-      <button type="button" class={isDangerous ? "danger" : ""} onClick={() => dialog.current?.showModal()}>
+      <button type="button" class={isDangerous ? "danger" : ""} onClick={open}>
         {title}
       </button>
       <dialog ref={dialog} aria-label={title} onClose={() => setError(null)}>

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import type { LogRecord } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
+import { JsonText } from "./json_text.tsx";
 import { Action, ErrorMessage } from "./parts.tsx";
 import { formatKey } from "./records.tsx";
 import { node } from "./state.ts";
@@ -37,8 +38,9 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
   const bytes = bytesOf(record.value, record.valueB64);
   const formats = formatsOf(text);
   const format = chosen ?? formats[0]!;
+  const shown = formatAs(format, text, bytes);
   const produceAgain = async (): Promise<void> => {
-    const { timestamp: _, ...copy } = record;
+    const { timestamp: _, offset: _offset, ...copy } = record;
     await call(`${path}/records`, { method: "POST", body: { records: [copy] } });
   };
   return (
@@ -83,7 +85,7 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
               </Action>
             )}
           </div>
-          <pre tabIndex={0}>{formatAs(format, text, bytes)}</pre>
+          <pre tabIndex={0}>{format === "JSON" ? <JsonText text={shown} /> : shown}</pre>
         </>
       )}
       <ErrorMessage error={error} />

@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { LogRecord, SearchResponse } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
+import { ValuePreview } from "./json_text.tsx";
 import { ErrorMessage } from "./parts.tsx";
 import { RecordDetail } from "./record_detail.tsx";
 import { formatBytes, formatInteger, formatTime, plural } from "./format.ts";
@@ -264,7 +265,7 @@ function RecordTable({ records, path, opened, onOpen }: RecordTableProps) {
                 </td>
                 <td>
                   <button type="button" class="value" aria-expanded={isOpen} onClick={() => onOpen(name)}>
-                    <code>{formatValue(record)}</code>
+                    <ValuePreview text={formatValue(record)} />
                   </button>
                 </td>
               </tr>,
@@ -287,7 +288,7 @@ export function formatKey({ key, keyB64 }: LogRecord): string {
   return key ?? (keyB64 === undefined ? "–" : `base64 ${keyB64}`);
 }
 
-function formatValue({ value, valueB64 }: LogRecord): string {
+export function formatValue({ value, valueB64 }: LogRecord): string {
   if (valueB64 !== undefined) return `base64 ${valueB64}`;
   return value === null ? "deleted (tombstone)" : value === "" ? "empty" : value ?? "";
 }

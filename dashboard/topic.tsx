@@ -1,14 +1,18 @@
 import type { Partition, Setting, Topic } from "./api_types.ts";
 import { call } from "./api.ts";
+import { TopicConsumers } from "./groups.tsx";
 import { Action, ErrorMessage, Status, ViewHeader } from "./parts.tsx";
 import { usePolling } from "./use_polling.ts";
 import { Records } from "./records.tsx";
 import { linkTo } from "./route.ts";
 import { node } from "./state.ts";
 import { Table } from "./table.tsx";
-import { formatBytes, formatInteger, plural } from "./format.ts";
+import { formatBytes, formatConfig, formatInteger, plural } from "./format.ts";
 
-const TABS = [["records", "Records"], ["partitions", "Partitions"], ["settings", "Settings"]] as const;
+const TABS = [["records", "Records"], ["consumers", "Consumers"], ["partitions", "Partitions"], [
+  "settings",
+  "Settings",
+]] as const;
 
 export function TopicView({ name, tab }: { name: string; tab: string }) {
   const path = `v1/topics/${encodeURIComponent(name)}`;
@@ -44,6 +48,7 @@ export function TopicView({ name, tab }: { name: string; tab: string }) {
         )}
       </nav>
       <ErrorMessage error={error} />
+      {tab === "consumers" && <TopicConsumers topic={name} />}
       {tab === "partitions" && <Partitions partitions={partitions} />}
       {tab === "settings" && <Settings path={path} />}
       {tab === "records" && topic !== undefined && (
@@ -138,6 +143,17 @@ function PartitionState({ partition: { offline, corruption, isr, replicas } }: {
   return <Status kind="good">OK</Status>;
 }
 
+function SettingValue({ setting: { name, value, source } }: { setting: Setting }) {
+  const formatted = formatConfig(name, value);
+  const text = formatted ?? (value || "none");
+  return (
+    <div class="setting">
+      {source === "topic" ? <b>{text}</b> : <span class="quiet">{text}</span>}
+      {formatted !== null && <small>{value}</small>}
+    </div>
+  );
+}
+
 function Settings({ path }: { path: string }) {
   const load = async (signal: AbortSignal): Promise<readonly Setting[]> =>
     (await call<{ settings: readonly Setting[] }>(`${path}/config`, { signal })).settings;
@@ -168,8 +184,7 @@ function Settings({ path }: { path: string }) {
           },
           {
             title: "Value",
-            render: ({ value, source }) =>
-              source === "topic" ? <b>{value}</b> : <span class="quiet">{value || "none"}</span>,
+            render: (setting) => <SettingValue setting={setting} />,
           },
           ...(node.value?.dashboardWrite
             ? [{

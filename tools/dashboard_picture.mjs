@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createClient } from "../adapters/web/client.ts";
 import { BUN, ROOT } from "./paths.mjs";
 import { startBroker } from "../test/clients/broker_process.mjs";
 import { findChromium, openPage } from "../test/interop/chromium.mjs";
@@ -23,7 +24,8 @@ const send = async (method, path, body) => {
   if (!response.ok) throw new Error(`${method} ${path}: ${await response.text()}`);
 };
 for (const [topic, [, partitions]] of Object.entries(TOPICS)) await send("PUT", `/v1/topics/${topic}`, { partitions });
-await send("PUT", "/v1/groups/monthly-report/offsets", { offsets: [{ topic: "orders", partition: 0, offset: 0 }] });
+const worker = createClient(broker.http).queue("inventory", { group: "restock" })
+  .work(() => new Promise((resolve) => setTimeout(resolve, 300)), { concurrency: 30 });
 const readers = Object.entries(GROUPS).map(([group, topic]) => {
   const args = ["consume", "-broker", broker.address, "-topic", topic, "-group", group, "-follow"];
   return spawn(BUN, [join(ROOT, "adapters/bun/main.ts"), ...args], { stdio: "ignore" });
@@ -51,13 +53,15 @@ const working = work();
 while (performance.now() - startedMs < SECONDS * 1_000) await new Promise((resolve) => setTimeout(resolve, 1_000));
 const page = await openPage(chromium, `${broker.http}/`);
 await page.resize(1_280, 790);
-await page.until(`document.querySelectorAll("tbody tr").length >= 9 && !document.body.innerText.includes("–")`);
+await page.until(
+  `document.querySelectorAll("tbody tr").length >= 9 && !document.querySelector("table").innerText.includes("–")`,
+);
 const picture = await page.screenshot(QUALITY);
 writeFileSync(join(ROOT, "docs/dashboard.webp"), picture);
 console.log(`docs/dashboard.webp: ${picture.length} bytes`);
 await page.close();
 isDone = true;
-await working;
+await Promise.all([working, worker.stop()]);
 for (const reader of readers) reader.kill();
 await broker.stop();
 rmSync(dataPath, { recursive: true });

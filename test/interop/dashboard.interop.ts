@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { createClient, NonRetryable } from "../../adapters/web/client.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal, until } from "../clients/checks.mjs";
@@ -167,6 +168,9 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await send("POST", "/v1/topics/orders/records", { value: "produced while live" });
     await shows(page, "produced while live");
     await inspect(opened, "records");
+    await page.resize(390, 860);
+    equal(await page.run(`document.querySelector("button.value").getBoundingClientRect().right <= innerWidth`), true);
+    await page.resize(1280, 860);
     await click(page, "Live");
     await send("POST", "/v1/topics/orders/records", { value: "produced while paused" });
     await new Promise((resolve) => setTimeout(resolve, 2_500));
@@ -225,6 +229,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
       async () => (await send("GET", "/v1/topics/payments")).config["retention.ms"] === "86400000",
       "the changed config",
     );
+    await shows(page, "1 day");
     await view("#/topics/payments/partitions", "High watermark");
     await inspect(opened, "partitions");
   },
@@ -275,6 +280,41 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
       "the dashboard's reads were counted as consumed records",
     );
     equal(page.errors.join("\n"), "");
+  },
+
+  "queue views show depth instead of lag, warn about dead letters, and redrive them": async (opened) => {
+    const { page, http, send, view } = opened;
+    const queue = createClient(http).queue<{ to: string }>("mails", { group: "mailer" });
+    await queue.configure({ maxAttempts: 3, visibilityTimeoutMs: 600_000 });
+    await Promise.all(["ada@example.org", "nobody", "grace@example.org"].map((to) => queue.enqueue({ to })));
+    await send("POST", "/v1/groups/mailer/leases", { topics: ["mails"], max: 1 });
+    await queue.work(({ data }) => {
+      if (data.to === "nobody") throw new NonRetryable(`Invalid address ${MARKUP}`);
+    }, { drain: true, onError: () => {} }).done;
+    for (const text of ["mailer has 1 dead letter", "1 job"]) await view("#/", text);
+    await inspect(opened, "queue-overview");
+    await view("#/groups", "Working");
+    await inspect(opened, "queues");
+    await view("#/topics/mails/consumers", "mailer");
+    equal((await page.text()).includes("billing"), false, "the consumers tab lists a group of another topic");
+    await inspect(opened, "consumers");
+    for (const text of [`Invalid address ${MARKUP}`, "10 minutes"]) await view("#/groups/mailer", text);
+    equal(await page.run(`document.querySelector(".json-key").textContent`), '"to"');
+    await inspect(opened, "queue");
+    await click(page, "Redrive");
+    await shows(page, "Delivers 1 job");
+    await click(page, "Redrive");
+    await until(async () => (await queue.depth()).ready === 1, "the redriven job");
+    await page.until(`!document.body.innerText.includes("Dead letters")`);
+    equal(page.errors.join("\n"), "");
+  },
+
+  "overview warns about jobs that no worker takes": async ({ page, send, view }) => {
+    await send("POST", "/v1/topics/exports/records", { value: {}, timestamp: Date.now() - 3_600_000 });
+    await send("PUT", "/v1/groups/exporter", { topics: ["exports"] });
+    await view("#/", "exporter has 1 job waiting for up to 1 h, and no active worker");
+    for (const topic of ["exports", "mails", "mails.dead.mailer"]) await send("DELETE", `/v1/topics/${topic}`);
+    await page.until(`!document.body.innerText.includes("exporter has")`);
   },
 };
 
