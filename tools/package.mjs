@@ -4,7 +4,7 @@
  * user's project. The code is not minified, to keep stack traces readable.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BUN, ROOT } from "./paths.mjs";
 
@@ -67,6 +67,7 @@ export function buildPackage() {
   const entries = ENTRIES.map((entry) => join(adapters, entry));
   build("--format=esm", "--splitting", `--root=${adapters}`, `--outdir=${FOLDER}`, ...entries);
   build("--format=cjs", `--outfile=${join(FOLDER, "node/testing.cjs")}`, join(adapters, "node/testing.ts"));
+  copyFileSync(join(adapters, "node/launcher.cjs"), join(FOLDER, "node/launcher.cjs"));
   for (const name of CLIENTS) {
     for (const [format, ending] of [["esm", "js"], ["cjs", "cjs"]]) {
       const outfile = join(FOLDER, `web/${name}.${ending}`);
@@ -107,7 +108,7 @@ function manifest() {
     keywords: ["kafka", "log", "broker", "streaming", "testing"],
     type: "module",
     engines: { node: ">=22.18" },
-    bin: { sentinel: "./node/main.js" },
+    bin: { sentinel: "./node/launcher.cjs" },
     exports: {
       ".": clientExport("client"),
       "./cbor": clientExport("cbor_client"),

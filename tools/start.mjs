@@ -1,3 +1,4 @@
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { runInForeground } from "./foreground.mjs";
 import { BUN, DENO, ROOT } from "./paths.mjs";
@@ -33,6 +34,8 @@ export const DENO_PERMISSIONS = [
 export function start(args) {
   const { runtime, rest } = args[0]?.startsWith("--runtime") ? parseRuntime(args) : { runtime: "bun", rest: args };
   const command = rest.length === 0 ? ["serve"] : rest;
+  // See `LIMITS.ioThreadsMin`. Bun starts its pool while it loads the source files.
+  process.env.UV_THREADPOOL_SIZE ??= String(Math.max(16, availableParallelism()));
   if (runtime === "bun") return runInForeground(BUN, [join(ROOT, "adapters/bun/main.ts"), ...command]);
   const flags = ["--config", join(ROOT, "deno.json"), ...DENO_PERMISSIONS];
   return runInForeground(DENO, ["run", ...flags, join(ROOT, "adapters/deno/main.ts"), ...command]);

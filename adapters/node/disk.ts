@@ -1,6 +1,7 @@
 /**
- * The `Disk` for Node.js. The file I/O pool has four threads unless `UV_THREADPOOL_SIZE` is set. A stalled sync
- * occupies its thread, so one thread is always left for reads, DNS lookups and compression.
+ * The `Disk` for Node.js. The file I/O pool has four threads unless `UV_THREADPOOL_SIZE` is set, as the npm
+ * package's launcher does (`launcher.cjs`). A stalled sync occupies its thread, so one thread is always left for reads,
+ * DNS lookups and compression.
  */
 import { spawn } from "node:child_process";
 import { PlatformError } from "../../src/base/errors.ts";

@@ -396,6 +396,25 @@ export const LIMITS = {
    * It is also written after this many synced bytes. After a crash, the log past it is reread, rewritten and synced.
    */
   recoveryPointBytesMax: 128 * MIB,
+  /**
+   * Threads for file I/O. They mostly wait for the device, so one per core, which is Bun's default, would run the syncs of
+   * different partitions one after the other. `tools/start.mjs` and `adapters/node/launcher.cjs` repeat the value.
+   */
+  ioThreadsMin: 16,
+  /** Size of the node's journal. A startup after a crash reads it into memory. Writes bypass it while it is full. */
+  journalBytes: 64 * MIB,
+  /** A larger write bypasses the journal, because writing it twice would cost more than its own fsync. */
+  journalEntryBytesMax: 128 * KIB,
+  /** Size of one journal write. Entries that arrive while the next one is full bypass the journal. */
+  journalGroupBytesMax: 4 * MIB,
+  /** The journal file grows by at most this many zeros at a time, which delay one sync. */
+  journalGrowthBytesMax: 1 * MIB,
+  /** A log that uses the journal syncs its segment and advances its recovery point at least this often. */
+  journalCheckpointMs: 10_000,
+  /** The journal checkpoints at least this many logs per `recoveryPointMsMax`. */
+  journalCheckpointsMin: 4,
+  /** After a disk error, a new journal is created no sooner than this. */
+  journalRetryMs: 10_000,
   /** Batches written to a log but not synced, whose producer state may still have to be rolled back. */
   unsyncedBatchesMax: 100_000,
   /** Interval between retention checks: Kafka's log.retention.check.interval.ms. */
@@ -421,6 +440,11 @@ export const LIMITS = {
   describeProducersMax: 100_000,
   /** Log bytes between producer snapshots. After a crash, startup replays the log from the last snapshot. */
   producerSnapshotBytesMax: 128 * MIB,
+  /**
+   * A clean shutdown stores a log's indexes and producer snapshot only if the next startup would otherwise read more than
+   * this. Reading that much takes about as long as the syncs that are saved.
+   */
+  cleanStartupScanBytesMax: 256 * KIB,
   /** A larger snapshot file cannot be valid and is not loaded. */
   producerSnapshotFileBytesMax: 32 * MIB,
   /**
