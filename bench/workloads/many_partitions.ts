@@ -1,6 +1,7 @@
 /**
  * `many-partitions`: concurrently produces one record to each of 1,000 partitions with acks=all and fsync, and compares
- * the LSM engine with segments. The LSM engine is designed for this load, because one fsync covers all partitions.
+ * the LSM engine with segments. With both, one fsync covers many partitions. Also measures the shutdown and the startup
+ * that follow.
  */
 import { rm } from "node:fs/promises";
 import { settingsWith } from "../../src/base/settings.ts";
@@ -26,14 +27,17 @@ export const manyPartitions: Workload = {
     const rounds = context.isSmoke ? 1 : 7;
     const comparison = await compareInRounds(rounds, () => log.round(), () => lsm.round());
     const syncs = [lsm, log].map(({ engine, syncsPerRound }) => [engine, syncsPerRound()] as const);
-    await log.close();
-    await lsm.close();
+    const restarts = [[log.engine, await log.restart()], [lsm.engine, await lsm.restart()]] as const;
     const named = { workload: NAME, figure: `records_into_${partitions}_partitions_per_s`, unit: "1/s" };
     const measurements: Measurement[] = [
-      withBaseline({ ...named, beside: "segments", target: { of: "ratio", atLeast: 2 } }, comparison),
+      withBaseline({ ...named, beside: "segments" }, comparison),
     ];
     for (const [engine, count] of syncs) {
       measurements.push(withoutBaseline({ workload: NAME, figure: `fsyncs_per_round_${engine}`, unit: "" }, count));
+    }
+    for (const [engine, { stopMs, startMs }] of restarts) {
+      measurements.push(withoutBaseline({ workload: NAME, figure: `stop_ms_${engine}`, unit: "ms" }, stopMs));
+      measurements.push(withoutBaseline({ workload: NAME, figure: `start_ms_${engine}`, unit: "ms" }, startMs));
     }
     return measurements;
   },
@@ -44,21 +48,16 @@ interface Contender {
   /** Runs one round and returns records per second. */
   round(): Promise<number>;
   syncsPerRound(): number;
-  close(): Promise<void>;
+  /** Stops the broker, starts it again, and removes it. */
+  restart(): Promise<{ readonly stopMs: number; readonly startMs: number }>;
 }
 
 async function open(context: BenchContext, engine: StorageEngine, partitions: number): Promise<Contender> {
   const { clock, disk } = context.platform;
   const syncs = new SyncCounter(disk);
   const dataPath = `${context.directory}/${engine}`;
-  const { broker } = await Broker.open(
-    { ...context.platform, disk: syncs.disk },
-    settingsWith({
-      data: dataPath,
-      autoCreate: false,
-      storageEngine: engine,
-    }),
-  );
+  const settings = settingsWith({ data: dataPath, autoCreate: false, storageEngine: engine });
+  const { broker } = await Broker.open({ ...context.platform, disk: syncs.disk }, settings);
   await broker.createTopic(TOPIC, { partitions });
   const template = createBatchOfSize(BATCH_BYTES);
   const produceAll = async (): Promise<void> => {
@@ -83,9 +82,15 @@ async function open(context: BenchContext, engine: StorageEngine, partitions: nu
       return partitions / (clock.monotonicMs() - startMs) * 1_000;
     },
     syncsPerRound: () => (syncs.count - before) / rounds,
-    close: async () => {
+    restart: async () => {
+      const stoppingMs = clock.monotonicMs();
       await broker.close();
+      const stoppedMs = clock.monotonicMs();
+      const restarted = await Broker.open(context.platform, settings);
+      const startMs = clock.monotonicMs() - stoppedMs;
+      await restarted.broker.close();
       await rm(dataPath, { recursive: true });
+      return { stopMs: stoppedMs - stoppingMs, startMs };
     },
   };
 }

@@ -17,6 +17,7 @@ export const FEATURES = {
   addressChanges: 1,
   deduplication: 1,
   dynamicBrokerConfigs: 1,
+  journal: 1,
   largeMessageLimit: 1,
   metadataObservers: 1,
   nodeFencing: 1,

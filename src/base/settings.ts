@@ -317,6 +317,8 @@ export const SETTINGS = z.object({
   segmentBytesMin: flag(integer(1, INT32_MAX).default(LIMITS.segmentBytesMin), {}),
   /** Size at which the shared LSM store flushes its memtable. */
   lsmMemtableBytes: flag(integer(1, INT32_MAX).default(LIMITS.sharedLsmMemtableBytes), {}),
+  /** Size of the journal for small writes. 0 disables it. */
+  journalBytes: flag(integer(0, INT32_MAX).default(LIMITS.journalBytes), {}),
 });
 
 /** Validated broker settings, with defaults applied. */

@@ -28,6 +28,7 @@ import { SecurityStore } from "../security/security_store.ts";
 import { type DataDirectory, raiseFormat, storeIdentity } from "../storage/data_directory.ts";
 import { migrateV1Votes } from "../storage/migrate_v1_votes.ts";
 import { NODE_STATE_FILE, NodeState } from "../storage/node_state.ts";
+import { Journal, type JournalOptions } from "../storage/segments/journal.ts";
 
 const METADATA_REPLICA_SETTINGS = { durability: "fsync", log: METADATA_LOG_SETTINGS } as const;
 
@@ -41,6 +42,7 @@ export interface OpenStorage {
   readonly nodes: NodeRegistry | null;
   /** The broker closes it after everything that uses it. */
   readonly lsmStore: SharedLsmStore;
+  readonly journal: Journal;
   readonly state: NodeState;
   readonly report: OpenReport;
 }
@@ -67,9 +69,20 @@ export async function openStorage(
     createRemoteLog: tier?.createRemoteLog,
     ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
   };
-  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, lsm: lsmStore, log, ...replicated });
+  const journal = journalOf({ ...node, disk, path, directoryId, log }, settings);
+  const store = new PartitionStore({
+    ...node,
+    disk,
+    path,
+    flushIntervalMs,
+    lsm: lsmStore,
+    journal,
+    log,
+    ...replicated,
+  });
   let topics: TopicRegistry | null = null;
   try {
+    if (!directory.isNew) await store.recoverJournal();
     await store.openLsmStore();
     const metadataReplica = await store.openMetadataLog(directory.isNew, METADATA_REPLICA_SETTINGS);
     if (directory.isNew) await storeIdentity(disk, path, directory);
@@ -108,13 +121,28 @@ export async function openStorage(
     const report = await local.open();
     metadata.enableSnapshots(tables);
     if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
-    return { topics, metadata, producerIds, security, member, nodes, lsmStore, state, report };
+    return { topics, metadata, producerIds, security, member, nodes, lsmStore, journal, state, report };
   } catch (thrown) {
     // The caller may try again in this process.
     await topics?.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
-    await closeSharedStorage({ lsmStore, member, state });
+    await closeSharedStorage({ lsmStore, journal, member, state });
     throw thrown;
   }
+}
+
+function journalOf(
+  { state, member, ...options }:
+    & Omit<JournalOptions, "sizeBytes" | "isEnabled" | "hasReplica">
+    & Pick<OpenStorage, "state" | "member">,
+  settings: Settings,
+): Journal {
+  return new Journal({
+    ...options,
+    // Syncs cost nothing in memory.
+    sizeBytes: settings.memory ? 0 : settings.journalBytes,
+    isEnabled: () => member?.isEnabled("journal") ?? true,
+    hasReplica: (group) => state.get(group) !== null,
+  });
 }
 
 /** Opens the node state file, after upgrading a data directory of format 1. */
@@ -178,9 +206,10 @@ export async function becomeFirstNode(
 
 /** Closes the remaining storage. The topics must be closed, and nothing else may be using the LSM store. */
 export async function closeSharedStorage(
-  { lsmStore, member, state }: Pick<OpenStorage, "lsmStore" | "member" | "state">,
+  { lsmStore, journal, member, state }: Pick<OpenStorage, "lsmStore" | "journal" | "member" | "state">,
 ): Promise<void> {
   try {
+    await journal.close();
     await lsmStore.close();
   } finally {
     await member?.close();

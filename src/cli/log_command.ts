@@ -14,7 +14,7 @@ import { type Output, ProgressLine } from "./output.ts";
 
 /** Offline inspection of a data directory. Both methods stream their output through callbacks. */
 export interface LogTools {
-  /** Reports one line per batch in a segment file. Returns false if the file ends with an invalid batch. */
+  /** Reports one line per batch in a segment file, or per entry in the journal. Returns false if a part is invalid. */
   dumpSegment(disk: Disk, path: string, onLine: (line: string) => void): Promise<boolean>;
   /** Reports one line per finding. Problems that the next startup repairs do not count as corruption. */
   verifyDataDirectory(
@@ -40,11 +40,12 @@ Usage:
   sentinel log <command> PATH
 
 Commands:
-  dump FILE    Print the record batches in a segment file
-  verify DIR   Check all segments and the LSM store in a data directory; exit 1 on corruption
+  dump FILE    Print the record batches in a segment file, or the entries in the journal
+  verify DIR   Check all segments, the journal and the LSM store; exit 1 on corruption
 
 Examples:
   sentinel log dump ./data/events-0/00000000000000000000.log
+  sentinel log dump ./data/journal
   sentinel log verify ./data`;
 
 async function run(context: CommandContext, tools: LogTools, args: readonly string[]): Promise<number> {

@@ -8,6 +8,8 @@ import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
 import { MetadataPush } from "../server/metadata_push.ts";
 import { type ServerHooks, startServer, type StartStep } from "../server/server.ts";
+import { dumpJournal } from "../storage/segments/dump_journal.ts";
+import { JOURNAL_FILE } from "../storage/segments/journal_format.ts";
 import { dumpSegment } from "../storage/segments/dump_segment.ts";
 import { verifySharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import type { Finding } from "../storage/scrub.ts";
@@ -72,6 +74,7 @@ function serverHooks(hooks: StartHooks): ServerHooks {
 
 const logTools: LogTools = {
   async dumpSegment(disk, path, onLine) {
+    if (`/${path}`.endsWith(`/${JOURNAL_FILE}`)) return await dumpJournal(disk, path, onLine);
     const end = await dumpSegment(disk, path, {
       onBatch: (batch, position) =>
         onLine(

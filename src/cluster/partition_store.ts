@@ -17,6 +17,8 @@ import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partit
 import { type RecoveryReport } from "../storage/segments/recover_segments.ts";
 import { createLog, type LogLocation } from "../storage/segments/create_log.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
+import type { Journal } from "../storage/segments/journal.ts";
+import { journalRemedy } from "../storage/data_directory.ts";
 import { copyPartition } from "../storage/lsm_log/partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
@@ -54,6 +56,7 @@ export interface PartitionStoreOptions {
   readonly flushIntervalMs: number;
   readonly random: Random;
   readonly lsm: SharedLsmStore;
+  readonly journal: Journal;
   readonly state: NodeState;
   /** Null on a single-node broker. */
   readonly member: ClusterMember | null;
@@ -129,6 +132,27 @@ export class PartitionStore {
   }
 
   /**
+   * Replays the journal. All partition directories share it, so lost entries make them all suspect. Rejects if it is
+   * corrupt and a partition has no other replica.
+   */
+  recoverJournal(): Promise<void> {
+    const { journal, state, member, node, path, log } = this.#options;
+    return journal.recover(async (corruption) => {
+      if (member === null && corruption === null) return;
+      const groups = (await this.#directories()).map(({ topicId, partition }) => partitionName(topicId, partition));
+      if (member !== null) await markSuspect(state, groups);
+      if (corruption === null) return;
+      const isOnlyCopy = (group: string): boolean => isSoleVoter(state.get(group) ?? { voters: [] }, node);
+      if (member === null || (!member.isRecovering && groups.some(isOnlyCopy))) {
+        const detail = `${corruption.message}. Partitions without another replica may have lost acknowledged ` +
+          `records. ${journalRemedy(path)}`;
+        throw new SentinelError("storage_error", detail, { details: corruption.details });
+      }
+      log?.("warn", `${corruption.message}. The replicas on this node are repaired from their leaders`);
+    });
+  }
+
+  /**
    * Creates an empty partition. It is durable after `syncEntries`; the next startup removes a partially created one.
    */
   async create(key: PartitionKey): Promise<void> {
@@ -139,6 +163,7 @@ export class PartitionStore {
     }
     const location = this.#locate(key);
     await this.#clearPath(location.directory);
+    this.#options.journal.forget(location.directory);
     await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
@@ -353,6 +378,7 @@ export class PartitionStore {
       throw thrown;
     }
     await disk.syncDirectory(path);
+    this.#options.journal.forget(directory);
     await removeRecursively(disk, removed);
   }
 
@@ -453,7 +479,10 @@ export class PartitionStore {
     const { disk, clock, path, state, member } = this.#options;
     const guard = member === null ? undefined : recoveryGuardOf(state, partitionName(key.topicId, key.partition));
     const directory = `${path}/${partitionName(key.topic, key.partition)}`;
-    return { disk, clock, directory, run: state.bootId, guard, identity: identityOf(key.topicId, key.partition) };
+    const identity = identityOf(key.topicId, key.partition);
+    // The metadata log must be readable whatever happens to the journal.
+    const journal = key.topicId === METADATA_TOPIC_ID ? undefined : this.#options.journal;
+    return { disk, clock, directory, run: state.bootId, guard, identity, journal };
   }
 
   async #clearPath(directory: string): Promise<void> {

@@ -10,7 +10,7 @@
  */
 import { type Address, formatAddress, parseAddress } from "../base/address.ts";
 import { type NodeId, parseUuid, randomUuid } from "../base/ids.ts";
-import { isPlatformError, SentinelError } from "../base/errors.ts";
+import { isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
@@ -25,8 +25,11 @@ const LOCK_FILE = ".lock";
  * shutdown markers.
  */
 const FORMAT_VERSION = 2;
+/** Replaces `FORMAT_VERSION` while the directory has a journal, whose records an older build would drop. */
+const FORMAT_WITH_JOURNAL = 3;
 /** Exists while the node takes part in a recovery from quorum loss; see `broker/unsafe_recovery.ts`. */
 export const RECOVERY_REPORT_FILE = "recovery-report.json";
+const FORMAT_LINE_REGEXP = /^[ \t]*sentinel\.format[ \t]*=.*$/m;
 const EMPTY_LINE = "sentinel.empty=true";
 
 /** One of the nodes that bootstrapped a cluster. */
@@ -133,8 +136,7 @@ export function storeMembership(disk: Disk, path: string, identity: DirectoryIde
  * true if the directory had format 1.
  */
 export async function raiseFormat(disk: Disk, path: string, convert: () => Promise<void>): Promise<boolean> {
-  const bytes = await readSmallFile(disk, `${path}/${META_FILE}`, META_BYTES_MAX);
-  const text = (bytes && decodeUtf8(bytes)) ?? "";
+  const text = await readMetaText(disk, path);
   const raised = text.replace(/^sentinel\.format=1$/m, `sentinel.format=${FORMAT_VERSION}`);
   if (raised === text) return false;
   await convert();
@@ -147,9 +149,35 @@ export async function raiseFormat(disk: Disk, path: string, convert: () => Promi
   return true;
 }
 
-function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<void> {
-  const text = ["version=1", ...lines, `sentinel.format=${FORMAT_VERSION}`].map((line) => `${line}\n`).join("");
-  return replaceFile(disk, path, META_FILE, new TextEncoder().encode(text));
+/** Whether the directory has a journal that must be replayed; see `segments/journal.ts`. */
+export async function hasJournal(disk: Disk, path: string): Promise<boolean> {
+  const [line = ""] = FORMAT_LINE_REGEXP.exec(await readMetaText(disk, path)) ?? [];
+  return Number(line.split("=")[1]) === FORMAT_WITH_JOURNAL;
+}
+
+/** Durably sets the result of `hasJournal`. Rejects with a `PlatformError`. */
+export async function storeHasJournal(disk: Disk, path: string, isPresent: boolean): Promise<void> {
+  const text = await readMetaText(disk, path);
+  if (!FORMAT_LINE_REGEXP.test(text)) throw new PlatformError("not_found", "read", `${path}/${META_FILE}`);
+  const line = `sentinel.format=${isPresent ? FORMAT_WITH_JOURNAL : FORMAT_VERSION}`;
+  await replaceFile(disk, path, META_FILE, new TextEncoder().encode(text.replace(FORMAT_LINE_REGEXP, line)));
+}
+
+/** What an operator can do about a corrupt journal that no other node can make up for. */
+export function journalRemedy(path: string): string {
+  return "Restore the directory from a backup, or accept the loss of recent records by setting " +
+    `sentinel.format=${FORMAT_VERSION} in ${path}/${META_FILE}`;
+}
+
+async function readMetaText(disk: Disk, path: string): Promise<string> {
+  const bytes = await readSmallFile(disk, `${path}/${META_FILE}`, META_BYTES_MAX);
+  return (bytes && decodeUtf8(bytes)) ?? "";
+}
+
+async function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<void> {
+  const format = await hasJournal(disk, path) ? FORMAT_WITH_JOURNAL : FORMAT_VERSION;
+  const text = ["version=1", ...lines, `sentinel.format=${format}`].map((line) => `${line}\n`).join("");
+  await replaceFile(disk, path, META_FILE, new TextEncoder().encode(text));
 }
 
 function linesOf({ clusterId, nodeId, directoryId, founders, hasJoined }: DirectoryIdentity): string[] {
@@ -249,15 +277,16 @@ async function readMeta(disk: Disk, path: string): Promise<Meta | null> {
     if (equals > 0 && !line.startsWith("#")) values.set(line.slice(0, equals).trim(), line.slice(equals + 1).trim());
   }
   const format = values.get("sentinel.format");
-  if (format !== undefined && /^\d{1,9}$/.test(format) && Number(format) > FORMAT_VERSION) {
+  if (format !== undefined && /^\d{1,9}$/.test(format) && Number(format) > FORMAT_WITH_JOURNAL) {
     throw new SentinelError(
       "storage_error",
-      `The data directory ${path} has format ${format}, but this version supports formats up to ${FORMAT_VERSION}`,
+      `The data directory ${path} has format ${format}, but this version supports formats up to ${FORMAT_WITH_JOURNAL}`,
     );
   }
-  const meta = (format === "1" || format === String(FORMAT_VERSION)) && values.get("version") === "1"
-    ? parseMeta(values)
-    : null;
+  const meta =
+    ["1", `${FORMAT_VERSION}`, `${FORMAT_WITH_JOURNAL}`].includes(format ?? "") && values.get("version") === "1"
+      ? parseMeta(values)
+      : null;
   if (meta === null) throw new SentinelError("storage_error", `The file ${path}/${META_FILE} is corrupt`);
   return meta;
 }

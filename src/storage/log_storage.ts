@@ -39,8 +39,11 @@ export interface LogStorage {
   /** The error that makes the storage reject writes until a restart, or null. */
   readonly failure: SentinelError | null;
 
-  /** Writes as many leading batches as fit into one write and returns their count. Rolls the segment if necessary. */
-  write(batches: readonly RecordBatch[]): Promise<number>;
+  /**
+   * Writes as many leading batches as fit into one write and returns their count. Rolls the segment if necessary.
+   * `isSyncRequested` is a hint that a `sync` follows.
+   */
+  write(batches: readonly RecordBatch[], isSyncRequested: boolean): Promise<number>;
   /** Rolls the active segment unless it is empty. Never concurrent with a write. */
   seal?(): Promise<void>;
   /** Makes everything written before the call durable. A failed sync is fatal. */

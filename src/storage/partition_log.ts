@@ -277,7 +277,7 @@ export class PartitionLog implements OpenLog {
     this.#storedOffset = UNKNOWN;
     let count: number;
     try {
-      count = await this.#storage.write(queue);
+      count = await this.#storage.write(queue, this.#syncTarget > this.#writtenOffset);
     } catch (thrown) {
       return await this.#onWriteError(thrown);
     }
@@ -432,10 +432,15 @@ export class PartitionLog implements OpenLog {
     }
   }
 
+  /** The offset for a checkpoint that does not follow a sync, or null if the log cannot be checkpointed now. */
+  get backgroundCheckpointOffset(): Offset | null {
+    return this.#failure !== null || this.#closing !== null || this.#reset !== null ? null : this.#checkpointOffset;
+  }
+
   /** Advances the recovery point of a log that has become idle. A failure is reported to the owner. */
   checkpointIdle(): void {
-    if (this.#failure !== null || this.#closing !== null || this.#reset !== null) return;
-    this.#storage.checkpointIdle(this.#checkpointOffset).catch((thrown) => void this.fail(thrown));
+    const offset = this.backgroundCheckpointOffset;
+    if (offset !== null) this.#storage.checkpointIdle(offset).catch((thrown) => void this.fail(thrown));
   }
 
   async #checkpoint(neededOffset?: Offset): Promise<void> {

@@ -14,7 +14,7 @@
  *  32  endOffset i64          the offset at that position
  *  40  logStartOffset i64
  *  48  runId i64              the boot id that wrote the clean shutdown marker, or 0
- *  56  reserved               zero
+ *  56  generation u32         older versions ignore it, and write zero
  *  60  crc u32                CRC-32C over the log's identity, the slot number and bytes 0 … 59, which detects a
  *                             misdirected write from another log or from the other slot
  */
@@ -39,6 +39,8 @@ export interface RecoveryPoint {
   readonly clean: boolean;
   /** The boot id of the process that closed the log. Default: 0. */
   readonly runId?: number;
+  /** Only journal entries with this generation belong to the log; see `segments/journal.ts`. Default: 0. */
+  readonly generation?: number;
 }
 
 /**
@@ -81,6 +83,7 @@ export function encodeSlot(point: RecoveryPoint, sequence: number, slot: number,
   view.setBigInt64(32, BigInt(point.endOffset));
   view.setBigInt64(40, BigInt(point.logStartOffset));
   view.setBigInt64(48, BigInt(point.runId ?? 0));
+  view.setUint32(56, point.generation ?? 0);
   view.setUint32(CRC_AT, slotCrc(bytes, slot, identity));
   return bytes;
 }
@@ -96,6 +99,7 @@ export function decodeSlot(
   if (view.getUint32(0) !== MAGIC || view.getUint16(4) !== FORMAT_VERSION) return null;
   if (view.getUint32(CRC_AT) !== slotCrc(bytes, slot, identity)) return null;
   const runId = Number(view.getBigInt64(48));
+  const generation = view.getUint32(56);
   return {
     sequence: Number(view.getBigInt64(8)),
     point: {
@@ -105,6 +109,7 @@ export function decodeSlot(
       logStartOffset: Number(view.getBigInt64(40)),
       clean: (view.getUint16(6) & CLEAN_FLAG) !== 0,
       ...(runId === 0 ? {} : { runId }),
+      ...(generation === 0 ? {} : { generation }),
     },
   };
 }

@@ -59,7 +59,8 @@ const quarantined = async (disk: Disk) => (await disk.list("/data")).filter((nam
 
 for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/data/tree"]] as const) {
   test(`${storageEngine}: a follower with a corrupt tail does not help a stale replica to become the leader`, async () => {
-    await using cluster = await TestCluster.start(3, { storageEngine, ...ONE_INTERNAL_PARTITION });
+    // The journal would restore the record. `journal_procedures.test.ts` corrupts both copies.
+    await using cluster = await TestCluster.start(3, { storageEngine, journalBytes: 0, ...ONE_INTERNAL_PARTITION });
     const [leader, follower, stale] = await leaveOneReplicaBehind(cluster);
     await kill(cluster, follower);
     await corrupt(cluster.diskOf(follower), directory, "acknowledged");

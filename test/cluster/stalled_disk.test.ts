@@ -39,7 +39,7 @@ for (const [name, matches] of Object.entries(STALLS)) {
     notEqual(leader, 1);
     notEqual(nodes[2].broker.describeCluster().controller, 1);
     deepEqual(all.map(({ broker }) => broker.isReady), [false, true, true]);
-    match(nodes[1].lines.join("\n"), /The disk is stalled: the (write|fsync) on \/data\/orders-0/);
+    match(nodes[1].lines.join("\n"), /The disk is stalled: the (write|fsync) on \/data\/(orders-0|journal)/);
     await world.send(nodes[1], "orders", "three");
     equal(await world.done(nodes[2].broker.routed.placement.electPreferred("orders", 0)), "not_available");
     await world.pass(12_000);

@@ -15,6 +15,8 @@ export const BROKER_SETTINGS = settingsWith({
   segmentBytesMin: 100,
   // Small enough that every scenario with LSM topics flushes some tables.
   lsmMemtableBytes: 8_192,
+  // Small enough that the journal wraps around, and that batches above 2 KiB bypass it.
+  journalBytes: 32_768,
   groupInitialRebalanceDelayMs: 0,
   offsetsTopicPartitions: 1,
 });

@@ -7,8 +7,8 @@ import { RUNS } from "./runs.ts";
 /** The quick suite covers the rollback of a failed write and LSM recovery. */
 const QUICK = ["idempotent_rollback", "lsm_recovery"];
 const CHOSEN = bySize(RUNS.filter(({ name }) => QUICK.includes(name)), RUNS);
-/** Slow scenarios: each recovery of `metadata_snapshot` reads 10,000 records, and the others include LSM stores. */
-const LONG = /^broker_lsm_|^metadata_snapshot|^key_lookup|^engines|^lsm_log/;
+/** Slow scenarios: each recovery of `metadata_snapshot` reads 10,000 records, and the others include LSM stores or are long. */
+const LONG = /^broker_lsm_|^metadata_snapshot|^key_lookup|^engines|^journal|^lsm_log/;
 
 const ONE = { imagesMax: 1, secondCrashOneIn: 600 };
 const FEW = { imagesMax: 2, secondCrashOneIn: 300 };

@@ -1,8 +1,11 @@
 /**
  * I42: checks the index files independently of the broker's code. After a clean shutdown, each entry must point to a
- * batch, entries must ascend, and a segment's last time entry must hold its max timestamp.
+ * batch, entries must ascend, and a segment's last time entry must hold its max timestamp. The indexes of the active
+ * segment may end early, within `cleanStartupScanBytesMax` of its end. Its time index must then cover every batch up
+ * to the last offset entry, which is where a startup begins to scan.
  */
 import type { Volume } from "../../adapters/simulation/volume.ts";
+import { LIMITS } from "../../src/base/limits.ts";
 
 const OFFSET_ENTRY_BYTES = 8;
 const TIME_ENTRY_BYTES = 12;
@@ -17,14 +20,23 @@ interface BatchPosition {
 
 /** Returns a description of each violation in the index files of all segments. */
 export function indexViolations(volume: Volume): string[] {
-  return volume.filePaths().filter((path) => /\/\d{20}\.log$/.test(path) && !path.includes("-stray/")).flatMap(
-    (path) => {
+  const paths = volume.filePaths().filter((path) => /\/\d{20}\.log$/.test(path) && !path.includes("-stray/")).sort();
+  return paths.flatMap(
+    (path, at) => {
       const base = Number(path.slice(-24, -4));
       const batches = batchesIn(bytesOf(volume, path)!);
       if (batches === null) return [`I42: ${path} ends with an incomplete batch after a clean shutdown`];
+      const [offsets = null, times = null] = ["index", "timeindex"].map((kind) =>
+        bytesOf(volume, path.replace(/log$/, kind))
+      );
+      const lastIndexed = offsets === null || offsets.length < 4 ? 0 : viewOf(offsets).getUint32(offsets.length - 4);
+      const isActive = paths[at + 1]?.slice(0, -24) !== path.slice(0, -24);
+      const mayLag = isActive && bytesOf(volume, path)!.length - lastIndexed <= LIMITS.cleanStartupScanBytesMax;
+      if (mayLag && offsets === null && times === null) return [];
+      const covered = mayLag ? batches.filter(({ position }) => lastIndexed > 0 && position <= lastIndexed) : batches;
       const violations = [
-        ...offsetIndexViolations(bytesOf(volume, path.replace(/log$/, "index")), base, batches),
-        ...timeIndexViolations(bytesOf(volume, path.replace(/log$/, "timeindex")), base, batches),
+        ...offsetIndexViolations(offsets, base, batches),
+        ...timeIndexViolations(times, base, batches, covered),
       ];
       return violations.map((violation) => `I42: ${path}: ${violation}`);
     },
@@ -74,7 +86,12 @@ function offsetIndexViolations(bytes: Uint8Array | null, base: number, batches: 
   return violations;
 }
 
-function timeIndexViolations(bytes: Uint8Array | null, base: number, batches: readonly BatchPosition[]): string[] {
+function timeIndexViolations(
+  bytes: Uint8Array | null,
+  base: number,
+  batches: readonly BatchPosition[],
+  covered: readonly BatchPosition[],
+): string[] {
   if (bytes === null || bytes.length % TIME_ENTRY_BYTES !== 0) return [`the time index has ${bytes?.length} bytes`];
   const view = viewOf(bytes);
   const violations: string[] = [];
@@ -90,7 +107,7 @@ function timeIndexViolations(bytes: Uint8Array | null, base: number, batches: re
     if (timestamp <= before) violations.push(`the time ${timestamp} follows ${before}`);
     before = timestamp;
   }
-  const newest = Math.max(-Infinity, ...batches.map((batch) => batch.maxTimestamp));
-  if (newest !== before) violations.push(`the max timestamp is ${newest}, but the time index ends with ${before}`);
+  const newest = Math.max(-Infinity, ...covered.map((batch) => batch.maxTimestamp));
+  if (newest > before) violations.push(`the max timestamp is ${newest}, but the time index ends with ${before}`);
   return violations;
 }

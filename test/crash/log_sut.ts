@@ -10,6 +10,7 @@ import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { createDurableLog, createJournalDirectory, openJournal } from "../storage/journal_fixture.ts";
 import { own } from "../storage/log_fixture.ts";
 import type { Observed, ObservedPartition } from "./observed.ts";
 import {
@@ -66,6 +67,19 @@ export const SEGMENTS_HOST: LogHost = {
     // No cache, so that reads come from the files.
     const { log } = await openSegmentLog(logLocation(platform), settings, new TailCacheBudget(0));
     return { log: own(log, false), inspect: async () => [], sync: async () => {}, close: () => log.close() };
+  },
+};
+
+export const JOURNALED_HOST: LogHost = {
+  create: async (platform) => {
+    await createJournalDirectory(platform.disk);
+    await createDurableLog(logLocation(platform));
+  },
+  open: async (platform, settings) => {
+    const journal = await openJournal(platform.disk, platform.clock);
+    const { log } = await openSegmentLog({ ...logLocation(platform), journal }, settings, new TailCacheBudget(0));
+    const close = (): Promise<void> => log.close().then(() => journal.close());
+    return { log: own(log, false), inspect: async () => [], sync: async () => {}, close };
   },
 };
 

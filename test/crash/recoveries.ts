@@ -1,6 +1,7 @@
 /** Recovers the system under test from crash images, once per distinct image. */
 import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { Volume } from "../../adapters/simulation/volume.ts";
+import { overrideLimits } from "../override_limits.ts";
 import { settled, startCrashProcess } from "./crash_process.ts";
 import { indexViolations } from "./index_files.ts";
 import { textOfObserved } from "./observed.ts";
@@ -42,6 +43,8 @@ export class Recoveries {
   /** Returns the disk after a recovery of this image and a clean shutdown. */
   async cleanlyStopped(image: Volume): Promise<Volume> {
     const volume = image.copy();
+    // Store every index and snapshot, so that they can be corrupted.
+    using _limits = overrideLimits({ cleanStartupScanBytesMax: 0 });
     const { recovery } = await this.#start(volume, undefined, (sut) => sut.close());
     if ("failure" in recovery) throw new Error(`Startup failed: ${recovery.failure}`);
     return volume;
@@ -94,6 +97,8 @@ export class Recoveries {
 
   /** Starts a process on this disk, shuts it down cleanly, and checks the next startup. */
   async #checkCleanShutdown(volume: Volume): Promise<string[]> {
+    // Every other shutdown stores the indexes and snapshots, as it does for large logs.
+    using _limits = overrideLimits(this.#followed.size % 2 === 0 ? { cleanStartupScanBytesMax: 0 } : {});
     const { recovery: before } = await this.#start(volume, undefined, (sut) => sut.close());
     if ("failure" in before) return [`I45: startup failed after an append: ${before.failure}`];
     const { recovery: after } = await this.#start(afterPowerLoss(volume, { kind: "all-lost" }));

@@ -8,6 +8,7 @@ import { idempotentRollback } from "./scenarios/idempotent_rollback.ts";
 import { idempotentProduce } from "./scenarios/idempotent_produce.ts";
 import { idempotencyKey } from "./scenarios/idempotency_key.ts";
 import { ifMatch } from "./scenarios/if_match.ts";
+import { journal, journalFailures, journalTruncation } from "./scenarios/journal.ts";
 import { keyLookup, keyLookupLsm } from "./scenarios/key_lookup.ts";
 import { metadataSnapshot } from "./scenarios/metadata_snapshot.ts";
 import { offsetCommits } from "./scenarios/offset_commits.ts";
@@ -44,6 +45,9 @@ export const SCENARIOS: readonly Scenario[] = [
   fullDisk,
   cleanShutdown,
   recovery,
+  journal,
+  journalTruncation,
+  journalFailures,
   metadataSnapshot,
   compact,
   lsmLogCompact,
@@ -81,6 +85,7 @@ export const CORRUPTION_SCENARIOS: readonly Scenario[] = [
   produce,
   roll,
   truncate,
+  journalTruncation,
   trim,
   cleanShutdown,
   idempotentProduce,

@@ -6,11 +6,12 @@ import { fullExt4, fullTmpfs } from "./full_disk.ts";
 import { fullStart } from "./full_start.ts";
 import { syncErrors, writeErrors } from "./io_errors.ts";
 import { idempotentKills } from "./idempotent_kills.ts";
-import { killCycles } from "./kill_cycles.ts";
+import { killCycles, powerCycles } from "./kill_cycles.ts";
 
 /** All faults that `npm run faults` can inject. */
 export const FAULTS: readonly Fault[] = [
   killCycles,
+  powerCycles,
   idempotentKills,
   fullTmpfs,
   fullExt4,

@@ -1,5 +1,5 @@
 /**
- * EIO on write and on fsync. The affected partition must not acknowledge records, other partitions must continue, and a
+ * EIO on write and on fsync. The affected partition must stop acknowledging records, other partitions must continue, and a
  * restart must recover it.
  */
 import assert from "node:assert/strict";
@@ -8,6 +8,7 @@ import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import type { Fault, FaultRun, FaultStats } from "./fault.ts";
 import { failCalls, type FailingCall } from "./system_call_fault.ts";
 import { Writer } from "./writer.ts";
@@ -34,6 +35,14 @@ async function sendDuringFault(broker: BrokerProcess, ledger: Ledger, random: Se
   return rejections;
 }
 
+/** Small writes are durable through the journal, and succeed until a checkpoint tries to sync the segment. */
+async function sendUntilRejected(writer: Writer): Promise<void> {
+  const endMs = performance.now() + HANG_MS_MAX;
+  while (await writer.send("hit", 0, { mayBeStored: true }) === null) {
+    assert.ok(performance.now() < endMs, "The partition still accepts records although its segment cannot be synced");
+  }
+}
+
 function ioErrors(name: string, calls: FailingCall): Fault {
   return {
     name,
@@ -54,6 +63,7 @@ function ioErrors(name: string, calls: FailingCall): Fault {
             for (const topic of TOPICS) assert.equal(await writer.send(topic, 0, { count: 1 + random.below(9) }), null);
           }
           await using fault = await failCalls(broker.pid, calls, join(directory.path, "hit-0", SEGMENT));
+          if (calls === "sync") await sendUntilRejected(writer);
           rejections += await sendDuringFault(broker, ledger, random);
           assert.ok(fault.failedCount > 0, "No system call failed, so the fault was not tested");
           failedCalls += fault.failedCount;

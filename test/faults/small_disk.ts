@@ -1,7 +1,9 @@
 /** A file system of a few megabytes that a test can fill. Requires root. */
-import { mkdir, open, rm, writeFile } from "node:fs/promises";
+import { mkdir, open, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { runTool } from "./external_command.ts";
 
 export type FileSystemKind = "tmpfs" | "ext4";
@@ -68,6 +70,15 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
       await directory.remove();
     },
   };
+}
+
+/** Waits until a broker under load uses its journal, so that a power loss tests the replay. */
+export async function waitForJournal(dataPath: string): Promise<void> {
+  const endMs = performance.now() + HANG_MS_MAX;
+  while (!(await readFile(join(dataPath, "meta.properties"), "utf8")).includes("sentinel.format=3")) {
+    if (performance.now() > endMs) throw new Error(`The broker in ${dataPath} has not created a journal`);
+    await pause(10);
+  }
 }
 
 /** Appends ever smaller chunks to a file until the file system is full. */

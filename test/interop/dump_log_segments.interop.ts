@@ -15,6 +15,7 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { overrideLimits } from "../override_limits.ts";
 import { dumpLogSegments, kafkaClassPath, problemInDump } from "./kafka_libraries.mjs";
 import { cacheDirectory, CannotRun } from "./suite.mjs";
 
@@ -68,6 +69,8 @@ function sequencedBatchOf(seed: number) {
 }
 
 async function writePartitions(dataPath: string): Promise<Map<string, number>> {
+  // Makes the shutdown store the indexes and the last snapshot of these small logs.
+  using _limits = overrideLimits({ cleanStartupScanBytesMax: 0 });
   const { broker } = await Broker.open(
     bunPlatform(),
     settingsWith({

@@ -7,6 +7,7 @@ import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
 import { SCHEDULER_MUTANTS } from "./scheduler_mutants.ts";
 import { EDGE_MUTANTS } from "./edge_mutants.ts";
+import { JOURNAL_MUTANTS } from "./journal_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { PUSH_MUTANTS } from "./push_mutants.ts";
@@ -41,9 +42,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("failed fsync is retried", "failed_sync", [
     STORAGE,
-    `return this.#exclusively(() => this.#orFail(() => this.active.file.sync()));`,
-    `const sync = () => this.active.file.sync();
-    return this.#exclusively(() => this.#orFail(() => sync().catch(sync)));`,
+    `this.#orFail(() => this.active.file.sync());`,
+    `this.#orFail(() => this.active.file.sync().catch(() => this.active.file.sync()));`,
   ]),
   mutant("no directory fsync on segment roll", "roll", [
     STORAGE,
@@ -87,8 +87,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("write acknowledged despite a full disk", "full_disk", [
     STORAGE,
-    `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes));`,
-    `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes))
+    `await active.file.writeAt(active.sizeBytes, slices);`,
+    `await active.file.writeAt(active.sizeBytes, slices)
       .catch((thrown) => { if (thrown.code !== "no_space") throw thrown; });`,
   ]),
   mutant("boot id not persisted before the first write", "clean_shutdown", [
@@ -203,8 +203,8 @@ export const MUTANTS: readonly Mutant[] = [
   mutant("truncation after a failed write not synced", "full_disk", [STORAGE, `      await active.file.sync();\n`, ``]),
   mutant("sealed segment not synced on roll", "roll", [
     STORAGE,
-    `    await this.#orFail(() => sealed.file.sync());\n`,
-    ``,
+    `    await this.#syncActive();\n    await sealed.finishIndexes();`,
+    `    await sealed.finishIndexes();`,
   ]),
   mutant("metadata log trimmed before its snapshot is durable", "metadata_snapshot", [
     "src/metadata/metadata_log.ts",
@@ -277,6 +277,7 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   ...LSM_MUTANTS,
   ...LSM_LOG_MUTANTS,
+  ...JOURNAL_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
   ...PUSH_MUTANTS,

@@ -8,7 +8,13 @@ import { BUN, ROOT } from "../../tools/paths.mjs";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import type { Mutant } from "./mutant.ts";
 
-const HARNESS = ["test/crash", "test/storage/log_fixture.ts", "test/manual_clock.ts"];
+const HARNESS = [
+  "test/crash",
+  "test/storage/log_fixture.ts",
+  "test/storage/journal_fixture.ts",
+  "test/manual_clock.ts",
+  "test/override_limits.ts",
+];
 const COPIED = ["src", "adapters", ...HARNESS, "package.json", "deno.json", "bunfig.toml"];
 /** Disk images per crash point. Sampling many points finds a mutant sooner than exhausting one. */
 const IMAGES_AT_POINT = 4;

@@ -268,8 +268,8 @@ test("startup fails cleanly on corrupt metadata, a locked directory, a wrong nod
   assert.equal(corrupt.openFiles, 0);
   const newer = disk.crash("kill");
   const meta = new TextDecoder().decode(newer.bytesOf("/data/meta.properties"));
-  newer.put("/data/meta.properties", new TextEncoder().encode(meta.replace("sentinel.format=2", "sentinel.format=3")));
-  assert.match((await failsWith("storage_error", openBroker({}, newer))).message, /format 3/);
+  newer.put("/data/meta.properties", new TextEncoder().encode(meta.replace("sentinel.format=2", "sentinel.format=4")));
+  assert.match((await failsWith("storage_error", openBroker({}, newer))).message, /format 4/);
   await (await openBroker({}, disk)).broker.close();
 });
 

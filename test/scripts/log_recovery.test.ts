@@ -1,5 +1,6 @@
 import { BATCH_HEADER_BYTES } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
+import { overrideLimits } from "../override_limits.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import type { CrashMode } from "../storage/faulty_disk.ts";
 import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../storage/log_fixture.ts";
@@ -33,9 +34,12 @@ class LogInterpreter {
       case "append":
       case "write":
         return await this.#append(Number(first), Number(second), command === "append");
-      case "close":
+      case "close": {
+        // These small logs stand for large ones, whose indexes a shutdown stores.
+        using _limits = overrideLimits({ cleanStartupScanBytesMax: 0 });
         await this.#opened.close();
         return "";
+      }
       case "crash":
         this.#disk = this.#disk.crash(first as CrashMode);
         return "";

@@ -16,6 +16,7 @@ import { KafkaSession } from "../../src/protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../../src/protocols/native/native_session.ts";
 import type { ConnectionLimits } from "../../src/server/binary_connection.ts";
 import { BinaryListener } from "../../src/server/binary_listener.ts";
+import { JOURNAL_FILE } from "../../src/storage/segments/journal_format.ts";
 import type { SwarmConfiguration } from "./swarm.ts";
 import type { World } from "./world.ts";
 
@@ -114,6 +115,7 @@ export class BrokerNode {
       pendingSequences(world.volume).length > 0,
     );
     world.volume = afterPowerLoss(world.volume, loss);
+    this.#probeJournal();
     for (const partition of world.model.partitions()) {
       world.probes.sometimes(
         "a power loss occurred with unsynced records",
@@ -159,6 +161,15 @@ export class BrokerNode {
     return this.running !== null;
   }
 
+  #probeJournal(): void {
+    const { volume, probes } = this.#world;
+    const journal = volume.find(`${DATA_PATH}/${JOURNAL_FILE}`);
+    if (journal?.kind !== "file") return;
+    probes.sometimes("a power loss occurred with a journal");
+    const isWrapped = journal.visible.sizeBytes === this.#world.configuration.journalBytes;
+    probes.sometimes("a power loss occurred after the journal wrapped around", isWrapped);
+  }
+
   #halt(noticeUs: number): void {
     if (this.running === null && this.process !== null) {
       this.#world.probes.sometimes("the broker crashed during startup");
@@ -181,6 +192,7 @@ export class BrokerNode {
           autoCreate: false,
           segmentBytesMin: 100,
           lsmMemtableBytes: configuration.lsmMemtableBytes,
+          journalBytes: configuration.journalBytes,
           retentionCheckMs: configuration.retentionCheckMs,
           groupInitialRebalanceDelayMs: 300,
           groupMinSessionTimeoutMs: 500,

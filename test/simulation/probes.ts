@@ -13,6 +13,8 @@ export const PROBES = [
   "a startup followed a kill",
   "a startup followed a power loss",
   "the broker crashed during startup",
+  "a power loss occurred with a journal",
+  "a power loss occurred after the journal wrapped around",
   "a sync failed",
   "a write failed",
   "a read failed",

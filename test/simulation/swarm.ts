@@ -53,6 +53,7 @@ export interface SwarmConfiguration {
   /** The storage engine of the topics that clients create. With `both`, it is chosen at random per topic. */
   readonly engines: StorageEngine | "both";
   readonly lsmMemtableBytes: number;
+  readonly journalBytes: number;
   readonly pieceBytesMax: number;
   /** The per-connection limits at which the broker stops reading. */
   readonly connectionRequestsInFlightMax: number;
@@ -93,6 +94,11 @@ export const SCENARIOS: Readonly<Record<string, Partial<SwarmConfiguration>>> = 
   network: { faults: ["blocked link", "lost connections", "kill"] },
 };
 
+/** Mostly so small that the journal wraps around, fills up, and is bypassed by all but small writes. */
+export function drawJournalBytes(random: SimulatedRandom): number {
+  return random.stream("journal").pick([0, 16_384, 32_768, 32_768, 131_072, 131_072, 524_288]);
+}
+
 export function drawConfiguration(random: SimulatedRandom, scenario: string): SwarmConfiguration {
   const weight = (): number => random.pick([0, 1, 2, 5]);
   const drawn: SwarmConfiguration = {
@@ -115,6 +121,7 @@ export function drawConfiguration(random: SimulatedRandom, scenario: string): Sw
     scrubBytesPerSecond: random.stream("scrub").pick([20_000, 1_000_000, 100_000_000]),
     engines: random.stream("engines").pick(["log", "both", "both", "lsm"]),
     lsmMemtableBytes: random.stream("engines").pick([4_096, 20_000, 200_000]),
+    journalBytes: drawJournalBytes(random),
     pieceBytesMax: random.pick([Infinity, Infinity, 5_000, 300]),
     connectionRequestsInFlightMax: random.pick([1, 3, 64]),
     connectionBytesMax: random.pick([500, 10_000, 16_777_216]),

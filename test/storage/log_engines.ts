@@ -4,7 +4,10 @@ import type { Disk } from "../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { SyncMode } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
-import { newLog, openLog, SETTINGS } from "./log_fixture.ts";
+import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
+import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
+import { createDurableLog, createJournalDirectory, openJournal } from "./journal_fixture.ts";
+import { locationOf, newLog, openLog, own, SETTINGS } from "./log_fixture.ts";
 import { openLsmLog } from "./lsm_log/lsm_log_fixture.ts";
 import { openLsmStore } from "./lsm_fixture.ts";
 
@@ -38,6 +41,27 @@ export const SEGMENTS: LogEngine = {
     return { log, close: () => log.close() };
   },
 };
+
+/** The segment engine with a journal of `sizeBytes`. A corrupt journal is left to the guard, if there is one. */
+export function journaledSegments(sizeBytes: number): LogEngine {
+  return {
+    name: `segments, journal of ${sizeBytes} bytes`,
+    open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true, guard }) => {
+      if (isNew) await createJournalDirectory(disk);
+      const journal = await openJournal(disk, clock, { sizeBytes, guard });
+      const location = { ...locationOf(disk, clock), guard, journal };
+      if (isNew) await createDurableLog(location);
+      const { log } = await openSegmentLog(location, { ...SETTINGS, ...settings }, new TailCacheBudget(cacheBytes));
+      return {
+        log: own(log, commits),
+        close: async () => {
+          await log.close();
+          await journal.close();
+        },
+      };
+    },
+  };
+}
 
 export function lsmEngine(syncMode: SyncMode): LogEngine {
   return {

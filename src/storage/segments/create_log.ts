@@ -17,6 +17,7 @@ import { encodeProducerSnapshot } from "../producer_snapshot.ts";
 import type { RecoveryGuard } from "../recovery_guard.ts";
 import { type BootId, RecoveryPointFile } from "../recovery_point.ts";
 import { COMPACTION_CHECKPOINT_FILES } from "./compaction_checkpoint.ts";
+import type { Journal } from "./journal.ts";
 import { Segment } from "./segment.ts";
 import {
   parseCompactedFileName,
@@ -38,6 +39,8 @@ export interface LogLocation {
   readonly run?: BootId;
   /** Absent for a log that has no other replica. */
   readonly guard?: RecoveryGuard | undefined;
+  /** Absent for a log that always syncs its own segments. */
+  readonly journal?: Journal | undefined;
 }
 
 /** Step 1 of a reset, and its commit point. Nothing changes before it completes. */
@@ -88,6 +91,8 @@ export async function createLog(location: LogLocation, snapshot: LogSnapshot = N
       endOffset: startOffset,
       logStartOffset: startOffset,
       clean: true,
+      // The journal may hold entries of an earlier log with the same identity.
+      generation: location.journal?.newGeneration() ?? 0,
     });
   } finally {
     await file.close();

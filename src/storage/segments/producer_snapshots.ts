@@ -1,6 +1,6 @@
 /**
  * The producer snapshot files of a log. Each holds the producer state below its offset and is written once that part of
- * the log is durable: at each roll, at a clean shutdown, and periodically to limit crash recovery time. Snapshots are
+ * the log is durable: at each roll, and periodically and at a clean shutdown to limit the startup time. Snapshots are
  * derived data. If one is corrupt or missing, recovery uses an older one or replays the entire log.
  *
  * A snapshot above the log end offset must be deleted. Otherwise the log would grow past it with different batches, and

@@ -47,6 +47,7 @@ export async function recoverSegments(
   producerBudget: ProducerBudget,
 ): Promise<{ readonly recovered: RecoveredSegments; readonly report: RecoveryReport }> {
   const { disk, directory } = location;
+  await location.journal?.ensureReplayed(directory);
   await finishReset(location);
   const compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, location.identity);
   const segments = await scanDirectory(disk, directory, compactionCheckpoint);
@@ -55,8 +56,8 @@ export async function recoverSegments(
   const { file: recoveryPointFile, point } = await RecoveryPointFile.open(disk, directory, location.identity);
   const producers = new ProducerStates(producerBudget);
   try {
-    const recovery = new SegmentRecovery(location, settings, segments, point);
-    const report = await recovery.run(recoveryPointFile);
+    const recovery = new SegmentRecovery(location, settings, segments, recoveryPointFile, point);
+    const report = await recovery.run();
     const snapshots = await ProducerSnapshots.open(disk, directory);
     const { epochs, startOffset, point: recoveryPoint } = recovery;
     const recovered = {
@@ -130,6 +131,7 @@ class SegmentRecovery {
   readonly #location: LogLocation;
   readonly #settings: LogSettings;
   readonly #segments: Segment[];
+  readonly #pointFile: RecoveryPointFile;
   /** The point at which the replay starts. The log below it is known to be synced. */
   #trusted: RecoveryPoint;
   readonly #pointWasLost: boolean;
@@ -141,7 +143,14 @@ class SegmentRecovery {
   endOffset: Offset = 0;
   startOffset: Offset = 0;
 
-  constructor(location: LogLocation, settings: LogSettings, segments: Segment[], point: RecoveryPoint | null) {
+  constructor(
+    location: LogLocation,
+    settings: LogSettings,
+    segments: Segment[],
+    pointFile: RecoveryPointFile,
+    point: RecoveryPoint | null,
+  ) {
+    this.#pointFile = pointFile;
     this.#location = location;
     this.#settings = settings;
     this.#segments = segments;
@@ -154,6 +163,7 @@ class SegmentRecovery {
       endOffset: active.baseOffset,
       logStartOffset: segments[0]!.baseOffset,
       clean: false,
+      generation: location.journal?.newGeneration() ?? 0,
     };
   }
 
@@ -162,7 +172,8 @@ class SegmentRecovery {
     return this.#trusted;
   }
 
-  async run(file: RecoveryPointFile): Promise<RecoveryReport> {
+  async run(): Promise<RecoveryReport> {
+    const file = this.#pointFile;
     this.#excludeTrimmed();
     await this.#checkSizes();
     await this.#checkShutdownMarker(file);
@@ -321,7 +332,7 @@ class SegmentRecovery {
     if (end.error !== null && end.position < trusted.bytes) throw corruption(segment.logPath, end.position, end.error);
     if (end.position === 0) segment.becomeEmpty();
     if (end.error === null) return false;
-    await this.#location.guard?.onSuspectedLoss();
+    await this.#prepareTruncation();
     this.#truncatedBytes += fileBytes - end.position;
     await segment.truncateFrom(end.position, segment.endOffset);
     return true;
@@ -382,9 +393,18 @@ class SegmentRecovery {
     return null;
   }
 
+  async #prepareTruncation(): Promise<void> {
+    const { guard, journal } = this.#location;
+    await guard?.onSuspectedLoss();
+    if (journal?.isInUse !== true) return;
+    // The journal was kept for another log, and will be replayed again. This log's entries are synced in its segment.
+    this.#trusted = { ...this.#trusted, generation: journal.newGeneration() };
+    await this.#pointFile.writeBoth(this.#trusted);
+  }
+
   /** Removes the segments that follow a truncation or a gap. */
   async #dropFrom(at: number): Promise<void> {
-    await this.#location.guard?.onSuspectedLoss();
+    await this.#prepareTruncation();
     for (const segment of this.#segments.splice(at)) {
       this.#truncatedBytes += segment.sizeBytes;
       await segment.remove();

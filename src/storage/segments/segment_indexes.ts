@@ -40,6 +40,7 @@ export class SegmentIndexes {
   readonly #baseOffset: Offset;
   /** Serializes file changes, because the writer can store entries while a reader is rebuilding the indexes. */
   readonly #mutex = new Mutex();
+  #hasNoFiles = true;
   #offsets: OffsetIndex;
   #times: TimeIndex;
   #offsetFile: IndexFile = {
@@ -83,6 +84,17 @@ export class SegmentIndexes {
   }
 
   /**
+   * The position from which a startup would scan the segment to complete the indexes. Null if the files may contain
+   * something else than the first entries.
+   */
+  get storedUpTo(): number | null {
+    if (this.#hasNoFiles) return 0;
+    const { stored, isExact } = this.#offsetFile;
+    if (!isExact || !this.#timeFile.isExact) return null;
+    return stored === 0 ? 0 : this.#offsets.at(stored - 1).position;
+  }
+
+  /**
    * Indexes the batch if it starts more than `intervalBytes` after the last entry. `largest` is the segment's max
    * timestamp so far.
    */
@@ -101,6 +113,7 @@ export class SegmentIndexes {
     return await this.#mutex.run(async () => {
       const offsetBytes = await readSmallFile(this.#disk, this.path("index"), INDEX_BYTES_MAX);
       const timeBytes = await readSmallFile(this.#disk, this.path("timeindex"), INDEX_BYTES_MAX);
+      this.#hasNoFiles = offsetBytes === null && timeBytes === null;
       const offsets = offsetBytes === null ? null : OffsetIndex.decode(this.#baseOffset, offsetBytes, segmentBytes);
       const times = timeBytes === null ? null : TimeIndex.decode(this.#baseOffset, timeBytes, endOffset);
       if (offsets === null || times === null) return false;
@@ -160,6 +173,7 @@ export class SegmentIndexes {
   /** Updates both files. The time index is always synced, and the offset index only if `durable` is set. */
   store(options: { readonly durable: boolean }): Promise<void> {
     return this.#mutex.run(async () => {
+      this.#hasNoFiles = false;
       await this.#storeFile(this.#timeFile, this.#times, true);
       await this.#storeFile(this.#offsetFile, this.#offsets, options.durable);
     });

@@ -9,6 +9,8 @@
  *   roll, are stored before the recovery point advances.
  * - After a clean shutdown, the recovery point carries a marker that shows the next boot that no data follows it. The
  *   marker is cleared before a truncation.
+ * - A small write can be durable in the node's journal (`journal.ts`) before the segment is synced. The segment is
+ *   therefore synced before the recovery point, an index or a snapshot refers to it.
  * - A trim becomes durable through the recovery point. The files are deleted afterwards.
  */
 import { assert } from "../../base/assert.ts";
@@ -32,6 +34,7 @@ import { replaceFile } from "../file_io.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { ignoreDiskFull, isFull, logFailedError } from "../write_errors.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
+import { JournaledWrites } from "./journaled_writes.ts";
 import { LogScrubber } from "./log_scrubber.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
 import { recoverSegments, type RecoveryReport } from "./recover_segments.ts";
@@ -71,6 +74,7 @@ export async function openSegmentLog(
     { storage, clock, epochs, producers, endOffset, committedOffset },
     new TailCache(budget),
   );
+  storage.log = log;
   return { log, storage, report };
 }
 
@@ -89,7 +93,10 @@ export class SegmentStorage implements LogStorage {
   failure: SentinelError | null = null;
   /** Incremented at the start and at the end of a truncation or reset. Bytes read in between may be inconsistent. */
   truncations = 0;
+  /** The log above this storage, once it is open. */
+  log: Pick<PartitionLog, "backgroundCheckpointOffset" | "fail"> | null = null;
 
+  readonly #journaled: JournaledWrites | null;
   readonly #location: LogLocation;
   readonly #runId: number;
   readonly #clock: Clock;
@@ -117,8 +124,10 @@ export class SegmentStorage implements LogStorage {
     this.segments = recovered.segments;
     this.settings = settings;
     this.startOffset = recovered.startOffset;
-    const { disk, clock, directory, identity } = recovered;
-    this.#location = { disk, clock, directory, identity };
+    const { disk, clock, directory, identity, journal } = recovered;
+    this.#location = { disk, clock, directory, identity, journal };
+    const client = { directory, checkpoint: () => this.#checkpointForJournal() };
+    this.#journaled = journal === undefined ? null : new JournaledWrites(journal, client, identity);
     this.#runId = (recovered.run ?? NO_BOOT_ID).id;
     this.#clock = clock;
     this.#producers = recovered.producers;
@@ -163,16 +172,19 @@ export class SegmentStorage implements LogStorage {
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
-  async write(batches: readonly RecordBatch[]): Promise<number> {
+  async write(batches: readonly RecordBatch[], isSyncRequested: boolean): Promise<number> {
     // The next boot would trust a clean shutdown marker that has this boot's id.
     if (isCleanShutdownOf(this.#runId, this.#point)) await this.#exclusively(() => this.#clearShutdownMarker());
     if (shouldRoll(batches[0]!, this.active, this.settings)) await this.#exclusively(() => this.#roll());
     const { active } = this;
     const group = batches.slice(0, this.#countOf(batches, active));
-    await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes));
+    const slices = group.map((batch) => batch.bytes);
+    await active.file.writeAt(active.sizeBytes, slices);
     // A sync that failed in the meantime may have consumed the error of this write.
     if (this.failure !== null) throw this.failure;
-    const { sizeBytes } = active;
+    const { sizeBytes, baseOffset } = active;
+    const place = { generation: this.#point.generation ?? 0, baseOffset, position: sizeBytes };
+    this.#journaled?.onWritten(place, slices, isSyncRequested);
     for (const batch of group) active.recordAppended(batch, this.settings.indexIntervalBytes);
     this.#bytesAbovePoint += active.sizeBytes - sizeBytes;
     this.#snapshots.bytesAbove += active.sizeBytes - sizeBytes;
@@ -204,7 +216,7 @@ export class SegmentStorage implements LogStorage {
   /** Seals the active segment and starts a new one. */
   async #roll(): Promise<void> {
     const sealed = this.active;
-    await this.#orFail(() => sealed.file.sync());
+    await this.#syncActive();
     await sealed.finishIndexes();
     this.segments.push(await this.#createSegment(sealed.endOffset));
     this.#hasRolled = true;
@@ -238,7 +250,33 @@ export class SegmentStorage implements LogStorage {
   }
 
   sync(): Promise<void> {
-    return this.#exclusively(() => this.#orFail(() => this.active.file.sync()));
+    const syncSegment = (): Promise<void> => this.#exclusively(() => this.#syncActive());
+    const journaled = this.#journaled?.sync() ?? null;
+    if (journaled === null) return syncSegment();
+    return journaled.then((isDurable) => isDurable && this.failure === null ? undefined : syncSegment());
+  }
+
+  /** The caller must hold `#syncMutex`. */
+  #syncActive(): Promise<void> {
+    const sync = (): Promise<void> => this.#orFail(() => this.active.file.sync());
+    return this.#journaled === null ? sync() : this.#journaled.syncSegment(sync);
+  }
+
+  get #isBehindJournal(): boolean {
+    return this.#journaled?.isSegmentBehind === true;
+  }
+
+  /** Makes the segment hold everything that is durable. The caller must hold `#syncMutex`. */
+  async #catchUpWithJournal(): Promise<void> {
+    if (this.#isBehindJournal) await this.#syncActive();
+  }
+
+  /** Invalidates the log's journal entries, which a replay would write over the batches that replace them. */
+  async #startGeneration(): Promise<void> {
+    const { journal } = this.#location;
+    if (journal?.isInUse !== true) return;
+    await this.#catchUpWithJournal();
+    await this.#storePoint({ ...this.#point, generation: journal.newGeneration() }, "both");
   }
 
   // -- Truncating and trimming ----------------------------------------------------------------------------------------
@@ -271,6 +309,7 @@ export class SegmentStorage implements LogStorage {
       target.compacted === null,
       () => `cannot truncate compacted segment ${target.logPath} at offset ${endOffset}`,
     );
+    await this.#startGeneration();
     await target.openForWriting();
     const position = await this.#positionOf(target, endOffset);
     while (this.active !== target) {
@@ -306,7 +345,7 @@ export class SegmentStorage implements LogStorage {
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
         await this.#orFailUnlessFull(async () => {
-          await this.#orFail(() => this.active.file.sync());
+          await this.#syncActive();
           await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, producers));
           const knownOffset = this.#snapshots.newest ?? 0;
           if (knownOffset < deletedOffset && producers !== null && producers.length > 0) {
@@ -398,6 +437,7 @@ export class SegmentStorage implements LogStorage {
 
   async #resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void> {
     const { disk, directory, identity } = this.#location;
+    await this.#catchUpWithJournal();
     await writeResetMarker(this.#location, snapshot);
     // Active readers keep their files open and then get `LogChanged`.
     for (const segment of this.segments.splice(0)) segment.retire().catch(ignore);
@@ -424,13 +464,25 @@ export class SegmentStorage implements LogStorage {
 
   async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
     const isRequired = neededOffset >= 0;
+    // The journal schedules the periodic checkpoints of the logs that use it.
     const isDue = this.#hasRolled || this.#bytesAbovePoint >= LIMITS.recoveryPointBytesMax ||
-      this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax;
+      (!this.#isBehindJournal && this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax);
     if (isDue || isRequired) await this.#checkpoint(endOffset, neededOffset);
   }
 
   async checkpointIdle(endOffset: Offset): Promise<void> {
-    if (endOffset > this.#point.endOffset) await this.#checkpoint(endOffset, -1);
+    if (endOffset > this.#point.endOffset && !this.#isBehindJournal) await this.#checkpoint(endOffset, -1);
+  }
+
+  /** Syncs the segment even if the recovery point cannot advance, so that uncommitted batches do not fill the journal. */
+  async #checkpointForJournal(): Promise<void> {
+    const endOffset = this.log?.backgroundCheckpointOffset ?? -1;
+    try {
+      if (endOffset > this.#point.endOffset) await this.#checkpoint(endOffset, -1);
+      else await this.#exclusively(() => this.#catchUpWithJournal());
+    } catch (thrown) {
+      if (this.#isOpen) this.log?.fail(thrown);
+    }
   }
 
   async #checkpoint(endOffset: Offset, neededOffset: Offset): Promise<void> {
@@ -439,6 +491,7 @@ export class SegmentStorage implements LogStorage {
     // Capture the producer state now, because its rollback information for this offset may be discarded later.
     const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
     const store = async (): Promise<void> => {
+      await this.#catchUpWithJournal();
       if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
       await this.#storeProducers(endOffset, producers);
       await this.#storeCheckpoint(endOffset, {}, isRequired ? "both" : "next");
@@ -468,6 +521,7 @@ export class SegmentStorage implements LogStorage {
       endOffset: checkpointOffset,
       logStartOffset: this.startOffset,
       clean: false,
+      generation: this.#point.generation ?? 0,
       ...changes,
     }, slots);
     this.#hasRolled = false;
@@ -608,6 +662,7 @@ export class SegmentStorage implements LogStorage {
     await this.segmentsMutex.run(() =>
       this.#syncMutex.run(async () => {
         try {
+          if (this.failure === null) await this.#catchUpWithJournal();
           if (checkpointOffset !== null && this.failure === null) await this.#finish(checkpointOffset);
         } finally {
           this.failure ??= new SentinelError("storage_error", `The log ${this.name} is closed`);
@@ -618,11 +673,18 @@ export class SegmentStorage implements LogStorage {
     );
   }
 
-  /** Clean shutdown: stores the indexes, a producer snapshot and the clean shutdown marker. */
+  /**
+   * Clean shutdown: stores the clean shutdown marker. The indexes and a producer snapshot cost six more syncs, so they are
+   * stored only if that saves the next startup enough reading.
+   */
   async #finish(checkpointOffset: Offset): Promise<void> {
-    await this.active.finishIndexes();
-    const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };
-    await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
+    const { active } = this;
+    const unindexedBytes = active.sizeBytes - (active.indexes.storedUpTo ?? -Infinity);
+    if (unindexedBytes > LIMITS.cleanStartupScanBytesMax) await active.finishIndexes();
+    if (this.#snapshots.bytesAbove > LIMITS.cleanStartupScanBytesMax) {
+      await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
+    }
+    const mark = { clean: checkpointOffset === active.endOffset, runId: this.#runId };
     await this.#storeCheckpoint(checkpointOffset, mark, "next");
   }
 

@@ -8,7 +8,8 @@ import { type Offset, parseUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { readIdentity } from "../data_directory.ts";
+import { hasJournal, readIdentity } from "../data_directory.ts";
+import { corruptionOf, isCorruption } from "../corruption.ts";
 import { readSmallFile } from "../file_io.ts";
 import { LEADER_EPOCH_FILE, type LeaderEpochs, loadLeaderEpochs } from "../leader_epochs.ts";
 import { NodeState } from "../node_state.ts";
@@ -25,6 +26,8 @@ import {
 } from "./compaction_checkpoint.ts";
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
 import { hasResetMarker } from "./create_log.ts";
+import { JOURNAL_FILE, readJournal } from "./journal_format.ts";
+import { entriesByLog, planReplay } from "./replay_journal.ts";
 import { scanSegment } from "./scan_segment.ts";
 import {
   parseCompactedFileName,
@@ -55,11 +58,12 @@ export async function verifyDataDirectory(disk: Disk, path: string, options: Ver
   try {
     const summary: VerifySummary = { partitions: 0, segments: 0, batches: 0, records: 0, bytes: 0, corruptions: 0 };
     const runId = await lastBootIdOf(disk, path);
+    const replayed = await verifyJournal(disk, path, summary, options);
     for (const name of await disk.list(path)) {
       if (!PARTITION_DIRECTORY_REGEXP.test(name) || (await disk.status(`${path}/${name}`))?.kind !== "directory") {
         continue;
       }
-      await new PartitionVerifier(disk, `${path}/${name}`, summary, { ...options, runId }).run();
+      await new PartitionVerifier(disk, `${path}/${name}`, summary, { ...options, runId, replayed }).run();
     }
     return summary;
   } finally {
@@ -73,7 +77,42 @@ async function lastBootIdOf(disk: Disk, path: string): Promise<number | null> {
   return identity === null ? null : await NodeState.readBootId(disk, { path, ...identity });
 }
 
-type PartitionOptions = VerifyOptions & { readonly runId: number | null };
+/** Verifies the journal that a crash has left, if any. Returns the segments that the next startup writes to. */
+async function verifyJournal(
+  disk: Disk,
+  path: string,
+  summary: VerifySummary,
+  { onFinding }: VerifyOptions,
+): Promise<Set<string>> {
+  const replayed = new Set<string>();
+  const identity = await readIdentity(disk, path).catch(() => null);
+  if (identity === null || !await hasJournal(disk, path)) return replayed;
+  const journalPath = `${path}/${JOURNAL_FILE}`;
+  const report = (thrown: unknown): null => {
+    if (!isCorruption(thrown)) throw thrown;
+    const { path: file, position, detail } = corruptionOf(thrown, journalPath);
+    summary.corruptions += 1;
+    onFinding({ severity: "corruption", path: file, position, detail });
+    return null;
+  };
+  const { entries, tornPosition, corruption } = await readJournal({ disk, path, ...identity });
+  if (corruption !== null) report(corruption);
+  if (tornPosition !== null) {
+    const detail = "the last group is invalid, as after a torn write; the next startup ignores it";
+    onFinding({ severity: "note", path: journalPath, position: tornPosition, detail });
+  }
+  for (const ofLog of entriesByLog(entries)) {
+    const plan = await planReplay(disk, `${path}/${ofLog[0].name}`, ofLog).catch(report);
+    if (plan === null) continue;
+    replayed.add(plan.segmentPath);
+    const bytes = plan.writes.reduce((sum, write) => sum + write.bytes.length, 0);
+    const detail = `the next startup restores ${bytes} bytes from the journal, which this file may lack until then`;
+    onFinding({ severity: "note", path: plan.segmentPath, position: plan.writes[0]!.position, detail });
+  }
+  return replayed;
+}
+
+type PartitionOptions = VerifyOptions & { readonly runId: number | null; readonly replayed: ReadonlySet<string> };
 
 async function lockFor(disk: Disk, path: string) {
   try {
@@ -236,6 +275,8 @@ class PartitionVerifier {
         const isCorrupt = end.position < trustedBytes;
         const text = isCorrupt
           ? end.error
+          : this.#options.replayed.has(path)
+          ? `${end.error}; the next startup truncates what the journal does not restore`
           : `${end.error}; ${
             sizeBytes - end.position
           } bytes from here were never acknowledged, and the next startup truncates them`;

@@ -13,6 +13,7 @@ import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { ROOT } from "../../../tools/paths.mjs";
 import type { NodeProcess } from "../../processes/cluster_processes.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
+import { waitForJournal } from "../small_disk.ts";
 import { STUCK_MS_MAX } from "./recorded_topic.ts";
 import { command, type Testbed, TOPIC } from "./testbed.ts";
 
@@ -137,6 +138,7 @@ async function assertRejectsRequests({ address }: NodeProcess, partition: number
 export const POWER_LOSS: NodeFault = {
   name: "a power loss on all nodes",
   async run({ cluster: { nodes }, disks }) {
+    for (const { dataPath } of disks) await waitForJournal(dataPath);
     await Promise.all(nodes.map(({ process }) => process.kill()));
     for (const disk of disks) {
       const witness = `${disk.dataPath}.unsynced`;

@@ -3,6 +3,7 @@ import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
+import { drawJournalBytes } from "../swarm.ts";
 import { CLUSTER_FAULTS, FULL_QUEUE, GRAY_FAULTS, WRONG_CLOCK } from "./cluster_faults.ts";
 import { EMPTY_DISK, MEMBERSHIP_CHANGES, UPGRADE } from "./operator.ts";
 
@@ -16,6 +17,7 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly thinkMs: number;
   readonly segmentBytes: number;
   readonly engine: StorageEngine;
+  readonly journalBytes: number;
   /** One in this many responses to clients is lost because the connection drops. */
   readonly lostResponseOneIn: number;
   /** Whether faults start before the cluster has formed. */
@@ -131,6 +133,7 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     thinkMs,
     segmentBytes: random.pick([4_000, 20_000, 1_000_000]),
     engine: random.pick(["log", "log", "lsm"]),
+    journalBytes: drawJournalBytes(random),
     lostResponseOneIn: random.pick([20, 1_000]),
     ...drawHosts(random, Object.keys(CLUSTER_FAULTS)),
     hasEarlyFaults: random.chance(1, 4),

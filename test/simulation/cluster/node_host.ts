@@ -110,6 +110,7 @@ export class NodeHost extends Host<Broker> {
       groupMinSessionTimeoutMs: SESSION_MS,
       ...world.hasFault(CORRUPTION) ? WITH_CORRUPTION : { scrubBytesPerSecond: 0 },
       storageEngine: world.configuration.engine,
+      journalBytes: world.configuration.journalBytes,
       featureLevelMax: this.featureLevelMax,
       ...world.settings,
     });

@@ -3,12 +3,19 @@ import { flipBit, overwrite, truncateOnVolume } from "../../../adapters/simulati
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
 import { RECORD_HEADER_BYTES, WAL_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
+import { BLOCK_BYTES, JOURNAL_FILE } from "../../../src/storage/segments/journal_format.ts";
 import { powerLoss } from "../nemesis.ts";
+import { DATA_PATH } from "./host.ts";
 import type { Injection } from "./host_faults.ts";
 
 export const CORRUPTION = "storage corruption";
 
-export const CORRUPTION_PROBES = ["a bit was flipped", "a tail was lost", "a corrupt replica was rebuilt"];
+export const CORRUPTION_PROBES = [
+  "a bit was flipped",
+  "a tail was lost",
+  "the journal was corrupted",
+  "a corrupt replica was rebuilt",
+];
 
 /** Base offset and length of a record batch. */
 const BATCH_PREFIX_BYTES = 12;
@@ -26,7 +33,13 @@ export async function corruptHost({ world, host, random }: Injection, onCorrupt:
     !path.endsWith("meta.properties") && bytesOf(host.volume, path).length > 0
   );
   const logs = paths.filter((path) => path.endsWith(".log"));
-  if (logs.length > 0) {
+  const journalPath = `${DATA_PATH}/${JOURNAL_FILE}`;
+  const ofJournal = random.stream("journal");
+  if (paths.includes(journalPath) && ofJournal.chance(1, 3)) {
+    onCorrupt();
+    corruptJournal(host.volume, journalPath, ofJournal, { isDown: host.process === null });
+    world.probes.sometimes("the journal was corrupted");
+  } else if (logs.length > 0) {
     // The newest file of a directory has the records that the recovery point may not cover yet.
     const newest = logs.filter((path, at) => directoryOf(path) !== directoryOf(logs[at + 1] ?? ""));
     const tables = paths.filter((path) => path.endsWith(".sst"));
@@ -38,6 +51,20 @@ export async function corruptHost({ world, host, random }: Injection, onCorrupt:
   }
   await world.sleep(random.between(1, random.pick([100, 4_000])));
   host.start();
+}
+
+/** Damages one of the newest groups, which may hold the only synced copy of a record, or the whole file. */
+function corruptJournal(volume: Volume, path: string, random: SimulatedRandom, { isDown }: { isDown: boolean }): void {
+  const bytes = bytesOf(volume, path);
+  if (isDown && random.chance(1, 6)) return truncateOnVolume(volume, path, random.below(bytes.length));
+  const view = new DataView(bytes.buffer);
+  const blocks = Array.from({ length: Math.floor(bytes.length / BLOCK_BYTES) }, (_, at) => at * BLOCK_BYTES)
+    .map((position) => ({ position, length: view.getUint32(position + 4), address: view.getUint32(position + 12) }))
+    .filter(({ position, length }) => length > 0 && length <= bytes.length - position)
+    .sort((one, other) => other.address - one.address || one.position - other.position);
+  if (blocks.length === 0) return;
+  const { position, length } = random.pick(blocks.slice(0, 4));
+  flipBit(volume, path, position + random.below(length), random.below(8));
 }
 
 function flipOneBit(volume: Volume, path: string, random: SimulatedRandom): void {

@@ -2,10 +2,11 @@
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { LogSettings } from "../../../src/storage/partition_log.ts";
 import { COMPACTION } from "../../storage/compaction/compaction_fixture.ts";
-import { type LogEngine, lsmEngine, SEGMENTS } from "../../storage/log_engines.ts";
+import { journaledSegments, type LogEngine, lsmEngine } from "../../storage/log_engines.ts";
 import { SETTINGS } from "../../storage/log_fixture.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
+import { drawJournalBytes } from "../swarm.ts";
 import { REPLICA_FAULTS } from "./replica_faults.ts";
 
 export interface ReplicasConfiguration extends HostsConfiguration {
@@ -85,7 +86,7 @@ export function drawReplicas(random: SimulatedRandom, scenario: string): Replica
     producers: random.between(1, 3),
     thinkMs,
     trims: random.chance(1, 2),
-    engine: random.chance(1, 3) ? lsmEngine("written") : SEGMENTS,
+    engine: random.chance(1, 3) ? lsmEngine("written") : journaledSegments(drawJournalBytes(random)),
     log: {
       ...SETTINGS,
       segmentBytes: random.pick(isCompacted ? [500, 1_000] : [500, 1_500, 1_000_000]),

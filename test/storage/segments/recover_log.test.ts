@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
+import { overrideLimits } from "../../override_limits.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import {
   batchOf,
@@ -13,6 +15,7 @@ import {
   openLog,
   readAll,
   segmentPath,
+  sequencedBatch,
   SETTINGS,
   settled,
   store,
@@ -32,12 +35,31 @@ async function diskWithLog(stop: "clean" | "kill", settings = SMALL, epochOf = (
   const log = await newLog(disk, settings);
   const stored = [];
   for (let seed = 0; seed < 20; seed++) stored.push(await store(log, batchOf(seed), epochOf(seed)));
+  using _limits = overrideLimits({ cleanStartupScanBytesMax: 0 });
   if (stop === "clean") await log.close();
   const bases = (await disk.list(DIRECTORY)).filter((name) => name.endsWith(".log")).map((name) =>
     Number(name.slice(0, 20))
   );
   return { disk: disk.crash("kill"), stored: textOf(stored), bases };
 }
+
+test("a clean shutdown of a small log needs one sync, and stores indexes and a snapshot once the log has grown", async () => {
+  const disk = new FaultyDisk();
+  const caches = async () => (await disk.list(DIRECTORY)).filter((name) => /index$|snapshot$/.test(name)).length;
+  const small = await newLog(disk);
+  await store(small, sequencedBatch(1, { id: 7, sequence: 0 }));
+  await settled(small);
+  await store(small, sequencedBatch(2, { id: 7, sequence: 1 }));
+  const before = await caches();
+  disk.effects.length = 0;
+  await small.close();
+  assert.deepEqual([disk.count("sync"), disk.count("sync directory"), await caches()], [1, 0, before]);
+  const { log } = await openLog(disk);
+  assert.equal(log.producers.get(7n, 0)?.batches.at(-1)?.lastOffset, 1);
+  await store(log, batchOf(3, { valueBytes: LIMITS.cleanStartupScanBytesMax }));
+  await log.close();
+  assert.equal(await caches(), before + 3);
+});
 
 async function reopened(disk: FaultyDisk, settings = SMALL): Promise<string[]> {
   const { log } = await openLog(disk, settings);
