@@ -4,7 +4,7 @@ import type { Settings } from "../base/settings.ts";
 import { ClusterMember } from "../cluster/cluster_member.ts";
 import type { DiskMonitor } from "../cluster/disk_monitor.ts";
 import { OfflineReplica } from "../cluster/offline_replica.ts";
-import { METADATA_GROUP, PartitionStore } from "../cluster/partition_store.ts";
+import { METADATA_GROUP, PartitionStore, type PartitionStoreOptions } from "../cluster/partition_store.ts";
 import { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
 import {
@@ -28,7 +28,6 @@ import { SecurityStore } from "../security/security_store.ts";
 import { type DataDirectory, raiseFormat, storeIdentity } from "../storage/data_directory.ts";
 import { migrateV1Votes } from "../storage/migrate_v1_votes.ts";
 import { NODE_STATE_FILE, NodeState } from "../storage/node_state.ts";
-import { Journal, type JournalOptions } from "../storage/segments/journal.ts";
 
 const METADATA_REPLICA_SETTINGS = { durability: "fsync", log: METADATA_LOG_SETTINGS } as const;
 
@@ -42,7 +41,7 @@ export interface OpenStorage {
   readonly nodes: NodeRegistry | null;
   /** The broker closes it after everything that uses it. */
   readonly lsmStore: SharedLsmStore;
-  readonly journal: Journal;
+  readonly store: Pick<PartitionStore, "closeJournal">;
   readonly state: NodeState;
   readonly report: OpenReport;
 }
@@ -52,34 +51,17 @@ export async function openStorage(
   { disk, clock, jwt, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
-  { cluster, onError, log, onFirstAcl, commitPolicyOf, tier }: BrokerHooks,
+  hooks: BrokerHooks,
   diskMonitor?: DiskMonitor,
 ): Promise<OpenStorage> {
-  const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
+  const { cluster, onError, log, onFirstAcl, tier } = hooks;
+  const { data: path, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const state = await openNodeState({ disk, random }, directory, onError);
   const memberOptions = { clock, random, onError, log, diskMonitor, rack: settings.rack };
   const member = cluster === undefined ? null : new ClusterMember(cluster, state, memberOptions);
   const node = { node: settings.nodeId, clock, random, state, member };
   const errorHook = onError === undefined ? {} : { onError };
-  const { directoryId } = directory;
-  const memtableBytes = settings.lsmMemtableBytes;
-  const lsmStore = new SharedLsmStore({ disk, clock, path, directoryId, memtableBytes, ...errorHook });
-  const replicated = {
-    member,
-    createRemoteLog: tier?.createRemoteLog,
-    ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
-  };
-  const journal = journalOf({ ...node, disk, path, directoryId, log }, settings);
-  const store = new PartitionStore({
-    ...node,
-    disk,
-    path,
-    flushIntervalMs,
-    lsm: lsmStore,
-    journal,
-    log,
-    ...replicated,
-  });
+  const { store, lsmStore } = createStores({ ...node, disk }, settings, directory, hooks);
   let topics: TopicRegistry | null = null;
   try {
     if (!directory.isNew) await store.recoverJournal();
@@ -121,28 +103,39 @@ export async function openStorage(
     const report = await local.open();
     metadata.enableSnapshots(tables);
     if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
-    return { topics, metadata, producerIds, security, member, nodes, lsmStore, journal, state, report };
+    return { topics, metadata, producerIds, security, member, nodes, store, lsmStore, state, report };
   } catch (thrown) {
     // The caller may try again in this process.
     await topics?.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
-    await closeSharedStorage({ lsmStore, journal, member, state });
+    await closeSharedStorage({ store, lsmStore, member, state });
     throw thrown;
   }
 }
 
-function journalOf(
-  { state, member, ...options }:
-    & Omit<JournalOptions, "sizeBytes" | "isEnabled" | "hasReplica">
-    & Pick<OpenStorage, "state" | "member">,
+/** Creates the stores of the partitions, without any I/O. */
+function createStores(
+  node: Pick<PartitionStoreOptions, "node" | "disk" | "clock" | "random" | "state" | "member">,
   settings: Settings,
-): Journal {
-  return new Journal({
-    ...options,
+  { directoryId }: DataDirectory,
+  { onError, log, commitPolicyOf, tier }: BrokerHooks,
+): { readonly store: PartitionStore; readonly lsmStore: SharedLsmStore } {
+  const { disk, clock } = node;
+  const { data: path, flushIntervalMs, lsmMemtableBytes: memtableBytes } = settings;
+  const errorHook = onError === undefined ? {} : { onError };
+  const lsmStore = new SharedLsmStore({ disk, clock, path, directoryId, memtableBytes, ...errorHook });
+  const store = new PartitionStore({
+    ...node,
+    path,
+    directoryId,
+    flushIntervalMs,
     // Syncs cost nothing in memory.
-    sizeBytes: settings.memory ? 0 : settings.journalBytes,
-    isEnabled: () => member?.isEnabled("journal") ?? true,
-    hasReplica: (group) => state.get(group) !== null,
+    journalBytes: settings.memory ? 0 : settings.journalBytes,
+    lsm: lsmStore,
+    log,
+    createRemoteLog: tier?.createRemoteLog,
+    ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
   });
+  return { store, lsmStore };
 }
 
 /** Opens the node state file, after upgrading a data directory of format 1. */
@@ -206,10 +199,10 @@ export async function becomeFirstNode(
 
 /** Closes the remaining storage. The topics must be closed, and nothing else may be using the LSM store. */
 export async function closeSharedStorage(
-  { lsmStore, journal, member, state }: Pick<OpenStorage, "lsmStore" | "journal" | "member" | "state">,
+  { store, lsmStore, member, state }: Pick<OpenStorage, "store" | "lsmStore" | "member" | "state">,
 ): Promise<void> {
   try {
-    await journal.close();
+    await store.closeJournal();
     await lsmStore.close();
   } finally {
     await member?.close();

@@ -17,7 +17,7 @@ import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partit
 import { type RecoveryReport } from "../storage/segments/recover_segments.ts";
 import { createLog, type LogLocation } from "../storage/segments/create_log.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
-import type { Journal } from "../storage/segments/journal.ts";
+import { Journal } from "../storage/segments/journal.ts";
 import { journalRemedy } from "../storage/data_directory.ts";
 import { copyPartition } from "../storage/lsm_log/partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
@@ -56,7 +56,9 @@ export interface PartitionStoreOptions {
   readonly flushIntervalMs: number;
   readonly random: Random;
   readonly lsm: SharedLsmStore;
-  readonly journal: Journal;
+  readonly directoryId: string;
+  /** See `JournalOptions.sizeBytes`. */
+  readonly journalBytes: number;
   readonly state: NodeState;
   /** Null on a single-node broker. */
   readonly member: ClusterMember | null;
@@ -114,10 +116,17 @@ export class PartitionStore {
   readonly #tailCaches = new TailCacheBudget();
   readonly #producers = new ProducerBudget();
   readonly #lsmPartitions: LsmPartitions;
+  readonly #journal: Journal;
 
   constructor(options: PartitionStoreOptions) {
     this.#options = options;
     this.#lsmPartitions = new LsmPartitions(options.lsm, options.clock);
+    this.#journal = new Journal({
+      ...options,
+      sizeBytes: options.journalBytes,
+      isEnabled: () => options.member?.isEnabled("journal") ?? true,
+      hasReplica: (group) => options.state.get(group) !== null,
+    });
   }
 
   /** Opens the LSM store if there is one. All its partitions share one WAL, so a truncation makes them all suspect. */
@@ -136,8 +145,8 @@ export class PartitionStore {
    * corrupt and a partition has no other replica.
    */
   recoverJournal(): Promise<void> {
-    const { journal, state, member, node, path, log } = this.#options;
-    return journal.recover(async (corruption) => {
+    const { state, member, node, path, log } = this.#options;
+    return this.#journal.recover(async (corruption) => {
       if (member === null && corruption === null) return;
       const groups = (await this.#directories()).map(({ topicId, partition }) => partitionName(topicId, partition));
       if (member !== null) await markSuspect(state, groups);
@@ -152,6 +161,11 @@ export class PartitionStore {
     });
   }
 
+  /** Call it after every log has been closed. */
+  closeJournal(): Promise<void> {
+    return this.#journal.close();
+  }
+
   /**
    * Creates an empty partition. It is durable after `syncEntries`; the next startup removes a partially created one.
    */
@@ -163,7 +177,7 @@ export class PartitionStore {
     }
     const location = this.#locate(key);
     await this.#clearPath(location.directory);
-    this.#options.journal.forget(location.directory);
+    this.#journal.forget(location.directory);
     await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
@@ -378,7 +392,7 @@ export class PartitionStore {
       throw thrown;
     }
     await disk.syncDirectory(path);
-    this.#options.journal.forget(directory);
+    this.#journal.forget(directory);
     await removeRecursively(disk, removed);
   }
 
@@ -481,7 +495,7 @@ export class PartitionStore {
     const directory = `${path}/${partitionName(key.topic, key.partition)}`;
     const identity = identityOf(key.topicId, key.partition);
     // The metadata log must be readable whatever happens to the journal.
-    const journal = key.topicId === METADATA_TOPIC_ID ? undefined : this.#options.journal;
+    const journal = key.topicId === METADATA_TOPIC_ID ? undefined : this.#journal;
     return { disk, clock, directory, run: state.bootId, guard, identity, journal };
   }
 

@@ -64,6 +64,7 @@ for (const list of [null, "a:9092"]) {
     const failed = world.launch("a", list, damaged);
     await assert.rejects(world.ready(failed), /Corrupt file \/data\/journal .* setting sentinel.format=2 in/);
     const disk = world.crash(failed);
+    assert.equal(await hasJournal(disk, "/data"), true);
     const meta = new TextDecoder().decode(disk.bytesOf("/data/meta.properties"));
     disk.put("/data/meta.properties", new TextEncoder().encode(meta.replace("format=3", "format=2")));
     const restarted = await world.serve("a", list, disk);

@@ -114,6 +114,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     `false && hasAll`,
   ]),
   mutant("journal: removed although a replay failed", RULES, [JOURNAL, ` || this.#failedReplays.size > 0`, ``]),
+  mutant("journal: removed by a failed startup", NODES, [JOURNAL, ` || this.#isUnrecovered`, ``]),
   mutant("journal: log opens although its replay failed", RULES, [
     JOURNAL,
     `    if (failed !== undefined) throw failed.error;\n`,
@@ -148,8 +149,8 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("journal: format not raised", RULES, [JOURNAL, `      await storeHasJournal(disk, path, true);\n`, ``]),
   mutant("journal: used before its feature level", NODES, [
-    "src/broker/open_storage.ts",
-    `member?.isEnabled("journal") ?? true`,
+    STORE,
+    `options.member?.isEnabled("journal") ?? true`,
     `true`,
   ]),
 ];

@@ -82,6 +82,8 @@ export class Journal {
   #ring: JournalRing | null = null;
   /** Whether the files may hold entries that a startup would replay. */
   #isInUse = false;
+  /** Stays true if `recover` rejects, so that closing leaves the files for the next startup. */
+  #isUnrecovered = false;
   /** No entry in the files has a higher generation. */
   #generationMax = 0;
   /** Oldest first. */
@@ -106,7 +108,7 @@ export class Journal {
   async recover(onLoss: JournalLossHandler): Promise<void> {
     const { disk, path } = this.#options;
     if (!await hasJournal(disk, path)) return await this.#attempt(() => this.#removeLeftovers());
-    this.#isInUse = true;
+    this.#isInUse = this.#isUnrecovered = true;
     // If a kill interrupted an update of the checkpoint, complete it. A power loss could otherwise bring back an older
     // tail, with entries whose generations this process has not seen.
     await disk.syncDirectory(path);
@@ -117,6 +119,7 @@ export class Journal {
     const logs = entriesByLog(entries);
     await inParallel(logs.length, (at) => this.#replay(logs[at]!));
     if (corruption !== null || tornPosition !== null) await onLoss(corruption);
+    this.#isUnrecovered = false;
     for (const { entries: [{ name }], error } of this.#failedReplays) {
       this.#warn(`Small writes are slower until the journal has been replayed into ${name}: ${error.message}`);
     }
@@ -307,7 +310,7 @@ export class Journal {
       const isDeleted = isPlatformError(failed.error, "not_found") && !this.#isExpected(failed.entries);
       if (isDeleted) this.#failedReplays.delete(failed);
     }
-    if (!this.#isInUse || this.#pins.size > 0 || this.#failedReplays.size > 0) return;
+    if (!this.#isInUse || this.#isUnrecovered || this.#pins.size > 0 || this.#failedReplays.size > 0) return;
     await this.#closeRing();
     // This step needs no free space, and the next one frees some for the new `meta.properties`.
     this.#checkpointFile ??= new SlotFile(checkpointLocationOf(this.#options));

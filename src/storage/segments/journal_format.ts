@@ -109,7 +109,7 @@ export function roundUpToBlock(bytes: number): number {
 }
 
 /** Encodes the fields that all entries of a log share. */
-export function encodeEntryPrefix(name: string, identity: Uint8Array): Uint8Array {
+export function entryPrefixOf(name: string, identity: Uint8Array): Uint8Array {
   const writer = new ByteWriter(64);
   writer.uint16(utf8Bytes(name));
   writer.text(name);

@@ -1,6 +1,6 @@
 /** Tracks which writes of one log are durable through the journal, and which need a sync of the active segment. */
 import type { Journal, JournalPin } from "./journal.ts";
-import { encodeEntryPrefix, type WritePlace } from "./journal_format.ts";
+import { entryPrefixOf, type WritePlace } from "./journal_format.ts";
 import type { JournalGroup } from "./journal_ring.ts";
 
 /** A log, as the journal sees it. */
@@ -26,7 +26,7 @@ export class JournaledWrites {
   constructor(journal: Journal, client: JournalClient, identity: Uint8Array) {
     this.#journal = journal;
     this.#client = client;
-    this.#prefix = encodeEntryPrefix(client.directory.slice(client.directory.lastIndexOf("/") + 1), identity);
+    this.#prefix = entryPrefixOf(client.directory.slice(client.directory.lastIndexOf("/") + 1), identity);
   }
 
   /** Whether some writes may be durable only in the journal. */

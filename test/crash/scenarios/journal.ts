@@ -68,12 +68,12 @@ export const journalTruncation: Scenario = {
       await script.truncate(3);
       await script.append(2, 1, LARGE_BYTES);
       await script.append(2);
-      script.log.commitTo(3);
+      script.log.commitTo(5);
       await script.pass(LIMITS.recoveryPointMsMax + 100);
       await script.append(2);
       // This batch rolls the segment, and the truncation returns to the previous one.
       await script.append(2, 1, 1_500);
-      await script.truncate(4);
+      await script.truncate(5);
       await script.append(3, 2);
       await script.append(3);
       script.log.commitTo(script.log.endOffset);

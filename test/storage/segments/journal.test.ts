@@ -121,11 +121,16 @@ test("Journal makes small writes to many logs durable with one sync", async () =
 test("a small write after one that bypassed the journal syncs the segment", async () => {
   const node = await Node.create();
   const log = await node.create();
-  const unsynced = batchOf(1);
-  log.appendAsLeader(unsynced, 0);
-  await log.flushToSystem();
-  assert.equal(node.disk.count("write", JOURNAL_PATH), 1);
-  const stored = [unsynced.bytes, await store(log, batchOf(2))];
+  // While the first sync is blocked, the other two batches are written. They share the next sync.
+  const blocked = Promise.withResolvers<void>();
+  node.disk.before = ({ operation }) => operation === "sync" ? blocked.promise : undefined;
+  const storing: Promise<Uint8Array>[] = [];
+  for (const batch of [batchOf(1), batchOf(2, LARGE), batchOf(3)]) {
+    storing.push(store(log, batch));
+    await immediateMacrotask();
+  }
+  blocked.resolve();
+  const stored = await Promise.all(storing);
   assert.deepEqual(await recovered(node.disk.crash("lost")), textOf(stored));
 });
 
