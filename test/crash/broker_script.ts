@@ -3,7 +3,7 @@ import { Broker } from "../../src/broker/broker.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import { BROKER_SETTINGS, brokerSut } from "./broker_sut.ts";
+import { BROKER_SETTINGS, brokerSut, JOURNAL_BYTES } from "./broker_sut.ts";
 import { digestOf, type PartitionRef, type ProduceRequested, type TopicState } from "./ledger.ts";
 import { observedRecords, type SutFactory } from "./system_under_test.ts";
 import type { IdempotentRequest } from "./idempotency_key_request.ts";
@@ -23,15 +23,20 @@ export interface ProduceOptions {
 export class BrokerScript extends Script {
   readonly opens: SutFactory;
   readonly #engine: StorageEngine;
+  readonly #journalBytes: number;
   readonly #states = new Map<string, TopicState>();
   #incarnations = 0;
   #broker: Broker | null = null;
 
-  /** `engine` is the default storage engine for topics. */
-  constructor(seed: number, engine: StorageEngine = "log") {
+  /**
+   * `engine` is the default storage engine for topics. Unless a scenario decides, even seeds use the journal and odd
+   * seeds sync each segment, as large writes do.
+   */
+  constructor(seed: number, engine: StorageEngine = "log", { hasJournal = seed % 2 === 0 } = {}) {
     super(seed);
     this.#engine = engine;
-    this.opens = brokerSut(engine);
+    this.#journalBytes = hasJournal ? JOURNAL_BYTES : 0;
+    this.opens = brokerSut(engine, this.#journalBytes);
   }
 
   /** Returns a substring of the paths of the files that a partition appends to. */
@@ -46,8 +51,12 @@ export class BrokerScript extends Script {
 
   async start(options: Partial<Settings> = {}): Promise<void> {
     const { platform } = this.startProcess();
-    this.#broker =
-      (await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine: this.#engine, ...options })).broker;
+    this.#broker = (await Broker.open(platform, {
+      ...BROKER_SETTINGS,
+      storageEngine: this.#engine,
+      journalBytes: this.#journalBytes,
+      ...options,
+    })).broker;
   }
 
   /** Shuts the broker down cleanly. */

@@ -15,11 +15,12 @@ export const BROKER_SETTINGS = settingsWith({
   segmentBytesMin: 100,
   // Small enough that every scenario with LSM topics flushes some tables.
   lsmMemtableBytes: 8_192,
-  // Small enough that the journal wraps around, and that batches above 2 KiB bypass it.
-  journalBytes: 32_768,
   groupInitialRebalanceDelayMs: 0,
   offsetsTopicPartitions: 1,
 });
+
+/** Small enough that the journal wraps around, and that batches above 2 KiB bypass it. */
+export const JOURNAL_BYTES = 32_768;
 
 /** Small enough that reading a partition takes several fetches. */
 const FETCH_BYTES = 2_000;
@@ -29,9 +30,9 @@ const LOOKED_UP_KEYS = ["a", "b", "c", "d", "e", "f", "g"];
 const SEARCHES_MAX = 6;
 
 /** `engine` is the default storage engine for topics. */
-export function brokerSut(engine: StorageEngine): SutFactory {
+export function brokerSut(engine: StorageEngine, journalBytes = JOURNAL_BYTES): SutFactory {
   return async (platform) => {
-    const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine: engine });
+    const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine: engine, journalBytes });
     return {
       observe: () => observeBroker(broker),
       append: () => appendToAll(broker),

@@ -10,6 +10,8 @@ const CHOSEN = bySize(RUNS.filter(({ name }) => QUICK.includes(name)), RUNS);
 /** Slow scenarios: each recovery of `metadata_snapshot` reads 10,000 records, and the others include LSM stores or are long. */
 const LONG = /^broker_lsm_|^metadata_snapshot|^key_lookup|^engines|^journal|^lsm_log/;
 
+/** With an even seed, every broker scenario uses the journal. */
+const SEEDS = bySize([1], [1], [1, 2]);
 const ONE = { imagesMax: 1, secondCrashOneIn: 600 };
 const FEW = { imagesMax: 2, secondCrashOneIn: 300 };
 const ALL = { imagesMax: Infinity, secondCrashOneIn: 20 };
@@ -18,10 +20,12 @@ const CORRUPTION = bySize({ points: 1, trials: 40 }, { points: 2, trials: 100 },
 for (const { name, crash, corrupt } of CHOSEN) {
   test(`${name}: a crash at any point loses nothing that was acknowledged`, async () => {
     const sample = bySize(ONE, LONG.test(name) ? ONE : FEW, ALL);
-    const { texts, violations, points, distinct } = await crash({ seed: 1, ...sample });
-    assert.deepEqual(texts, []);
-    assert.equal(violations, 0);
-    assert.ok(points > 15 && distinct > 12, `${points} points, ${distinct} images`);
+    for (const seed of SEEDS) {
+      const { texts, violations, points, distinct } = await crash({ seed, ...sample });
+      assert.deepEqual(texts, []);
+      assert.equal(violations, 0);
+      assert.ok(points > 15 && distinct > 12, `${points} points, ${distinct} images`);
+    }
   });
 
   if (corrupt === null) continue;

@@ -24,7 +24,7 @@ function produceToAll(script: BrokerScript, partitions: readonly number[], count
 export const journal: Scenario = {
   name: "journal",
   prepare: (seed) => {
-    const script = new BrokerScript(seed);
+    const script = new BrokerScript(seed, "log", { hasJournal: true });
     const run = async (): Promise<void> => {
       await script.start();
       await script.create("orders", 2, { "segment.bytes": "4000" });
@@ -87,7 +87,7 @@ export const journalTruncation: Scenario = {
 export const journalFailures: Scenario = {
   name: "journal_failures",
   prepare: (seed) => {
-    const script = new BrokerScript(seed);
+    const script = new BrokerScript(seed, "log", { hasJournal: true });
     const failSync = (pathPart: string): void =>
       script.process.disk.faults.add({ operation: "sync", pathPart, code: "io", times: 1, effect: "lost" });
     const mustProduce = async (partitions: readonly number[]): Promise<void> => {
