@@ -169,7 +169,7 @@ export async function readJournal(location: JournalLocation): Promise<JournalCon
  * Scans one lap from the tail. A group is written only after the previous one was synced, so anything but a group before
  * a later valid group is corruption.
  */
-function scanRing(ring: Uint8Array, checkpoint: JournalCheckpoint, path: string): JournalContents {
+export function scanRing(ring: Uint8Array, checkpoint: JournalCheckpoint, path: string): JournalContents {
   const { tail, ringBytes } = checkpoint;
   const entries: JournalEntry[] = [];
   let end: { readonly position: number; readonly isMarked: boolean } | null = null;

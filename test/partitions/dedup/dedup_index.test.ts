@@ -78,7 +78,8 @@ test("a client cannot forge an id in a batch", async () => {
 });
 
 test("a request with an id costs one fsync, and a new id needs no disk read", async () => {
-  await using opened = await openBroker(IN_DIRECTORIES);
+  // The syncs that create the journal would be counted too.
+  await using opened = await openBroker({ ...IN_DIRECTORIES, journalBytes: 0 });
   const { broker, disk } = opened;
   for (const id of ["a", "a"]) await send(broker, withId(id));
   const syncs = disk.count("sync");
