@@ -38,6 +38,7 @@ const NOT_IN_ALL = [
   "kafka-peer",
   "kafka-cluster",
   "nats-cluster",
+  "queue",
   "kafka-connections",
   "kafka-codecs",
   "kafka-compact",

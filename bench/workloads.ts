@@ -27,6 +27,7 @@ import { nativeFetch } from "./workloads/native_fetch.ts";
 import { nativeProduce } from "./workloads/native_produce.ts";
 import { natsCluster } from "./workloads/nats_cluster.ts";
 import { overloadBurst, overloadReaders } from "./workloads/overload.ts";
+import { queue } from "./workloads/queue.ts";
 import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
 import { keyedHttp, smallHttp, smallProduce } from "./workloads/small_requests.ts";
@@ -76,6 +77,7 @@ export const WORKLOADS: readonly Workload[] = [
   kafkaTls,
   kafkaCluster,
   natsCluster,
+  queue,
   clusterPartitions,
   kafkaConnections,
   kafkaCodecs,
