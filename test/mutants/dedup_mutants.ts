@@ -13,20 +13,6 @@ export const DEDUP_MUTANTS: readonly Mutant[] = [
       "reservations.releaseWhenIndexed(reservation, first + count);",
       "reservations.release(reservation);",
     ]),
-    mutant("dedup: duplicate acknowledged before commit", "cluster-dedup", [
-      SERVICE,
-      "    const reserved = reservations.reserve(plan.ids);\n",
-      `    const early = ((globalThis as any).early ??= new WeakMap()).get(replica)?.get(plan.ids.join());
-    if (early !== undefined) return early;
-    const reserved = reservations.reserve(plan.ids);\n`,
-    ], [
-      SERVICE,
-      "      isAppending = true;\n",
-      `      isAppending = true;
-      const acks = (globalThis as any).early;
-      const ack = { ranges: plan.ranges(replica.endOffset), logStart: 0, logAppendTimeMs: -1, durability: "fsync" };
-      acks.set(replica, new Map([[plan.ids.join(), ack]]));\n`,
-    ]),
     mutant("dedup: outdated partition count accepted", "cluster-dedup", [
       SERVICE,
       "      assertPartitionCount(topic, request.partitionCount);\n",
@@ -48,6 +34,20 @@ export const DEDUP_MUTANTS: readonly Mutant[] = [
       "${text}",
     ]),
   ].map((each) => ({ ...each, isSimulated: true })),
+  mutant("dedup: duplicate acknowledged before commit", TESTS, [
+    SERVICE,
+    "    const reserved = reservations.reserve(plan.ids);\n",
+    `    const early = ((globalThis as any).early ??= new WeakMap()).get(replica)?.get(plan.ids.join());
+    if (early !== undefined) return early;
+    const reserved = reservations.reserve(plan.ids);\n`,
+  ], [
+    SERVICE,
+    "      isAppending = true;\n",
+    `      isAppending = true;
+      const acks = (globalThis as any).early;
+      const ack = { ranges: plan.ranges(replica.endOffset), logStart: 0, logAppendTimeMs: -1, durability: "fsync" };
+      acks.set(replica, new Map([[plan.ids.join(), ack]]));\n`,
+  ]),
   mutant("dedup: a failed append leaves no fence", TESTS, [
     RESERVATIONS,
     "    this.#fenceOffset = this.#replica.endOffset;\n    this.release(",

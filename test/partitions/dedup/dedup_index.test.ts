@@ -219,3 +219,32 @@ test("an idempotency key is compared with compressed records, including their he
     await rejects(keyed(changes), { code: "idempotency_mismatch" });
   }
 });
+
+test("a retry finds the batches that a failed append left in the log", async () => {
+  await using opened = await openBroker(IN_DIRECTORIES);
+  const { broker, disk } = opened;
+  await broker.createTopic("orders", { config: { "segment.bytes": "400" } });
+  for (const id of ["a", "a"]) await send(broker, withId(id));
+  const records = ["b", "c"].map((id) => withId(id, id.repeat(150)));
+  const { before } = disk;
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && /orders-0\/0*2\.log$/.test(path)) throw new PlatformError("no_space", operation, path);
+  };
+  deepEqual(await send(broker, ...records), ["storage_error", "storage_error"]);
+  disk.before = before;
+  deepEqual(await send(broker, ...records), ["0:1!", "0:2"]);
+});
+
+test("a duplicate is not acknowledged if its original fails to commit", async () => {
+  await using opened = await openBroker(IN_DIRECTORIES);
+  const { broker, disk } = opened;
+  await send(broker, withId("a"));
+  const duplicate = Promise.withResolvers<string[]>();
+  disk.before = ({ operation, path }) => {
+    if (operation !== "sync" || !path.includes("/orders-0/")) return;
+    duplicate.resolve(send(broker, withId("b")));
+    disk.before = () => {};
+    throw new PlatformError("io", operation, path);
+  };
+  deepEqual([await send(broker, withId("b")), await duplicate.promise], [["storage_error"], ["storage_error"]]);
+});
