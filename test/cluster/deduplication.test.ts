@@ -3,6 +3,7 @@ import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import type { BrokerNode } from "../../src/broker/broker_node.ts";
 import { DEDUP_RPCS } from "../../src/broker/operations/deduplication.ts";
 import { values } from "../broker/broker_fixture.ts";
 import { offsetsOf, withId } from "../partitions/dedup/dedup_fixture.ts";
@@ -71,4 +72,25 @@ test("at feature level 0, ids are rejected while a node runs an older version, a
   await world.pass(3_000);
   equal((await send(null)).replayed, true);
   deepEqual(await world.read(nodes[1], "orders"), ["a"]);
+});
+
+test("an upgraded leader of __idempotency_keys hands it over to a node of the older version", async (context) => {
+  type Mutable<Entry> = { -readonly [Name in keyof Entry]: Entry[Name] };
+  const probe: Mutable<typeof DEDUP_RPCS.probe> = DEDUP_RPCS.probe;
+  const produce: Mutable<typeof DEDUP_RPCS.produceAtLevel0> = DEDUP_RPCS.produceAtLevel0;
+  const [onProbe, onProduce] = [probe.handle, produce.handle];
+  context.after(() => void ([probe.handle, produce.handle] = [onProbe, onProduce]));
+  let upgraded: BrokerNode | undefined;
+  probe.handle = (node) =>
+    node.id === 3 ? Promise.reject(new SentinelError("unsupported_version", "old")) : onProbe(upgraded = node);
+  const fromOlderNode = { replayed: true, outcomes: [] };
+  produce.handle = (node, ...args) => node.id === 3 ? Promise.resolve(fromOlderNode) : onProduce(node, ...args);
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap(LIST, { featureLevelMax: 0 });
+  await world.until(() => upgraded !== undefined, "a probe");
+  await world.done(upgraded!.topics.getOrCreate("__idempotency_keys", { assignment: [[1, 2, 3]] }));
+  await world.pass(1_000);
+  const records = [{ record: withId("a").record }];
+  const result = nodes[2].broker.routed.produceIdempotent("orders", "key", records, { acks: "all" });
+  deepEqual(await world.done(result), fromOlderNode);
 });

@@ -42,6 +42,11 @@ export class PeerSupport {
     this.#probing = Promise.all(silent.map((id) => this.#probe(id))).then(() => this.#probing = null);
   }
 
+  /** The nodes that are up and not known to have the RPC. */
+  get olderNodes(): NodeId[] {
+    return this.#options.view.nodes.flatMap(({ id }) => this.#supporting.has(id) ? [] : id);
+  }
+
   async isUniversal(): Promise<boolean> {
     const { view } = this.#options;
     const isKnown = (): boolean => [...view.nodes, ...view.down].every(({ id }) => this.#supporting.has(id));

@@ -47,8 +47,8 @@ export const DEDUP_RPCS = {
   }),
 
   /**
-   * While the cluster has older nodes, the leader of `__idempotency_keys` decides about every idempotency key. Only an older version
-   * can do that, so this one responds with a retryable error.
+   * While the cluster has older nodes, the leader of `__idempotency_keys` decides about every idempotency key. Only an
+   * older version can do that, so this one transfers the leadership to such a node.
    */
   produceAtLevel0: internalOperation({
     handle: (
@@ -57,7 +57,7 @@ export const DEDUP_RPCS = {
       _key: string,
       _records: readonly ProducerRecord[],
       _options: ProduceOptions,
-    ): Promise<IdempotentResult> => Promise.reject(upgradeInProgress(`node ${node.id} leads ${IDEMPOTENCY_TOPIC}`)),
+    ): Promise<IdempotentResult> => Promise.reject(handOverToOlderNode(node)),
     route: "explicit",
     rpcName: "produceOnce",
     idempotent: true,
@@ -196,6 +196,16 @@ async function produceAtLevel0(
     records,
     options,
   ]);
+}
+
+/** Returns the error for the request. After `not_leader`, the calling node retries it on the new leader. */
+function handOverToOlderNode({ id, topics, dedupSupport }: BrokerNode): SentinelError {
+  const replica = topics.get(IDEMPOTENCY_TOPIC)?.replicas[0];
+  const isMoving = replica !== undefined &&
+    (!replica.isLeader || dedupSupport?.olderNodes.some((older) => replica.transferLeadershipTo(older)));
+  return isMoving
+    ? new SentinelError("not_leader", `Node ${id} hands ${IDEMPOTENCY_TOPIC} over to a node of the older version`)
+    : upgradeInProgress(`no node of the older version can lead ${IDEMPOTENCY_TOPIC}`);
 }
 
 function upgradeInProgress(reason: string): SentinelError {
