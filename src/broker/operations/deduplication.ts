@@ -201,9 +201,9 @@ async function produceAtLevel0(
 /** Returns the error for the request. After `not_leader`, the calling node retries it on the new leader. */
 function handOverToOlderNode({ id, topics, dedupSupport }: BrokerNode): SentinelError {
   const replica = topics.get(IDEMPOTENCY_TOPIC)?.replicas[0];
-  const isMoving = replica !== undefined &&
-    (!replica.isLeader || dedupSupport?.olderNodes.some((older) => replica.transferLeadershipTo(older)));
-  return isMoving
+  const older = dedupSupport?.olderNodes.find((other) => replica?.members?.voters.some(({ node }) => node === other));
+  if (older !== undefined) replica!.transferLeadershipTo(older);
+  return older !== undefined || replica?.isLeader === false
     ? new SentinelError("not_leader", `Node ${id} hands ${IDEMPOTENCY_TOPIC} over to a node of the older version`)
     : upgradeInProgress(`no node of the older version can lead ${IDEMPOTENCY_TOPIC}`);
 }
