@@ -172,6 +172,7 @@ const SIMULATION_SEEDS = {
   "cluster-access": [4, 300],
   "cluster-dedup": [2, 500],
   "cluster-delayed": [2, 500],
+  "cluster-queue": [2, 500],
   "cluster-members": [1, 500],
   "cluster-replacements": [1, 500],
   "cluster-observers": [1, 200],

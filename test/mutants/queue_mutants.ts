@@ -38,4 +38,20 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     "updateQueue({ settings, owner })",
     "updateQueue({ settings, owner: leases.queue?.owner ?? owner })",
   ]),
+  ...[
+    mutant("queue: a key is unblocked before its dead letter is stored", "cluster-queue", [
+      `${LEASE}/dead_letter_mover.ts`,
+      "    const rejection = await append(",
+      `    await queue.commit((leases) => {
+      for (const { lease, end } of step.ends) leases.modify(target).markDeadLettered(lease, end);
+      onProgress();
+    });
+    const rejection = await append(`,
+    ]),
+    mutant("queue: retention proceeds without the coordinator", "cluster-queue", [
+      "src/partitions/maintenance/maintenance.ts",
+      "retainedFrom?.(replica.partition) ?? 0",
+      "retainedFrom?.(replica.partition) ?? Infinity",
+    ]),
+  ].map((each) => ({ ...each, isSimulated: true })),
 ];

@@ -34,6 +34,8 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly hasDedupCallers?: boolean;
   /** Whether a client schedules and cancels records. See `scheduling_client.ts`. */
   readonly hasDelayedRecords?: boolean;
+  /** Whether workers and a push endpoint process jobs. See `queue/queue_scenario.ts`. */
+  readonly hasQueues?: boolean;
   /** What the operator does while faults are active. See `operator.ts`. */
   readonly operations: readonly string[];
   /** Whether the run ends with a failure that never heals. See `permanent_failure.ts`. */
@@ -82,6 +84,17 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
     deleteOneIn: 0,
     thinkMs: 100,
     durationMs: 10_000,
+  },
+  "cluster-queue": {
+    hasQueues: true,
+    clients: 0,
+    topics: 1,
+    groups: 0,
+    groupMembers: 0,
+    deleteOneIn: 0,
+    thinkMs: 100,
+    durationMs: 15_000,
+    hasPermanentFailure: false,
   },
   "cluster-calm": { faults: [] },
   "cluster-power": {
@@ -147,9 +160,11 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
   // No corruption with tiered storage, because its last phase restores a new cluster from empty disks.
   const corruption = scenario === "bucket" ? [] : drawCorruption(random);
   const faulty = { ...drawn, faults: [...drawn.faults, ...corruption] };
-  const configuration = scenario === "cluster"
-    ? withOperations(faulty, random.stream("operations"))
-    : { ...faulty, ...CLUSTER_SCENARIOS[scenario] };
+  const hasOperations = scenario === "cluster" || scenario === "cluster-queue";
+  const configuration = {
+    ...hasOperations ? withOperations(faulty, random.stream("operations")) : faulty,
+    ...CLUSTER_SCENARIOS[scenario],
+  };
   // A corrupt replica and a lost disk together can be a majority.
   const faults = configuration.faults.filter((fault) => fault !== CORRUPTION || configuration.operations.length === 0);
   return { ...configuration, faults };

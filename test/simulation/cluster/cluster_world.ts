@@ -23,6 +23,7 @@ import { NodeHost } from "./node_host.ts";
 import type { ClusterObservation } from "./cluster_observation.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
 import { nothingMissing } from "./checkers/nothing_missing.ts";
+import { PUSH_ALLOW } from "./queue/queue_workers.ts";
 import { runCluster } from "./run_cluster.ts";
 import type { TopicHistory } from "./history.ts";
 
@@ -77,7 +78,7 @@ export class ClusterWorld extends HostsRun {
    */
   #lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
     const real = { ...limits };
-    this.#restores.unshift(() => void Object.assign(limits, real));
+    this.atEnd(() => void Object.assign(limits, real));
     Object.assign(limits, lowered);
   }
 
@@ -85,6 +86,11 @@ export class ClusterWorld extends HostsRun {
   protected trimMetadataOften(): void {
     this.#lower(LIMITS, { metadataRecordsBeforeSnapshot: 5 });
     this.#lower(METADATA_LOG_SETTINGS, { segmentBytes: 4_000 });
+  }
+
+  /** Undoes a change to global state when the run ends. */
+  atEnd(restore: () => void): void {
+    this.#restores.unshift(restore);
   }
 
   override end(): void {
@@ -116,6 +122,7 @@ export class ClusterWorld extends HostsRun {
     return {
       replaceNodeAfterMs: this.random.stream("replacement").pick([1_000, 5_000]),
       ...this.hasFault(WRONG_CLOCK) && { retentionCheckMs: 500 },
+      ...this.configuration.hasQueues && { retentionCheckMs: 500, pushAllow: PUSH_ALLOW },
     };
   }
 

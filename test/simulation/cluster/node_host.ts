@@ -128,7 +128,7 @@ export class NodeHost extends Host<Broker> {
     this.replicas.clear();
     watchedNodes.set(cluster.peers, { world, host: this });
     // The broker only checks whether a secret file is configured. It does not read the file.
-    const secret = world.configuration.hasUsers ? { secretFile: "secret" } : {};
+    const secret = world.configuration.hasUsers || world.configuration.hasQueues ? { secretFile: "secret" } : {};
     const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
       cluster,
       onError: (error) => this.#onError(error),

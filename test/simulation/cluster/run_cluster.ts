@@ -11,6 +11,7 @@ import { GroupMembers } from "./group_members.ts";
 import { produceWithIdempotencyKeys } from "./idempotency_key_caller.ts";
 import { Operator } from "./operator.ts";
 import { survivePermanentFailure } from "./permanent_failure.ts";
+import { QueueScenario } from "./queue/queue_scenario.ts";
 import { SchedulingClient } from "./scheduling_client.ts";
 import { StatusPoller } from "./status_poller.ts";
 import { TopicAdmin } from "./topic_admin.ts";
@@ -46,9 +47,12 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
     world.spawn(() => scheduling.follow());
     world.spawn(() => scheduling.watchClocks());
   }
+  const queues = world.configuration.hasQueues ? new QueueScenario(world) : null;
+  if (queues !== null) world.spawn(() => queues.run());
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
   await dedup?.finish();
   await scheduling?.finish();
+  await queues?.finish();
   if (world.configuration.hasPermanentFailure) await survivePermanentFailure(world, admin, committers);
 }

@@ -7,6 +7,7 @@ import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { DEDUP_TOPIC } from "./dedup_callers.ts";
 import { TopicHistory } from "./history.ts";
+import { JOBS_TOPIC } from "./queue/queue_model.ts";
 import { DELAYED_TOPIC } from "./scheduling_client.ts";
 import { failureOf } from "./sequenced_producer.ts";
 
@@ -36,6 +37,7 @@ export class TopicAdmin {
     if (groupMembers > 0) await this.#create(GROUP_TOPIC, GROUP_PARTITIONS);
     if (world.configuration.hasDedupCallers) await this.#create(DEDUP_TOPIC, 1);
     if (world.configuration.hasDelayedRecords) await this.#create(DELAYED_TOPIC, 1);
+    if (world.configuration.hasQueues) await this.#create(JOBS_TOPIC, 1);
     if (groups > 0) await this.#create("positions", 1);
     for (let at = 0; at < topics; at++) await this.#add(this.#newName());
   }
