@@ -137,7 +137,7 @@ export interface QueuesApi {
   setPaused(groupId: string, isPaused: boolean): Promise<void>;
   /** Lists the dead letters that were neither redriven nor purged. */
   deadLetters(groupId: string, query: DeadLetterQuery): Promise<DeadLetterPage>;
-  /** Makes dead letters available to this group again, starting at attempt 1. Returns the number of offsets. */
+  /** Makes dead letters available to this group again, starting at attempt 1. Returns their number. */
   redrive(groupId: string, range: DeadLetterRange): Promise<number>;
   /** Discards dead letters, and returns their number. Fails with `group_not_empty` while a redrive is in progress. */
   purge(groupId: string, range: DeadLetterRange): Promise<number>;

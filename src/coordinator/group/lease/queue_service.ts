@@ -6,6 +6,7 @@ import { LIMITS } from "../../../base/limits.ts";
 import { assertNotInternal } from "../../../metadata/internal_topics.ts";
 import { ADMIN_IDENTITY, type Identity } from "../../../security/identity.ts";
 import type { GroupStateMachine } from "../group_state_machine.ts";
+import { countDeadLetters } from "./dead_letter_count.ts";
 import { deadLetterTopic } from "./dead_letters.ts";
 import { chargedName } from "./group_leases.ts";
 import type { LeaseService } from "./lease_service.ts";
@@ -111,18 +112,18 @@ export class QueueService implements QueuesApi {
     const { queue, letters } = await this.#openDeadLetters(groupId, topic);
     if (letters === undefined) return 0;
     assertNotConsumed(queue, letters);
-    const count = await queue.commit((leases, now) => {
+    const { leases, first, end } = await queue.commit((leases, now) => {
       queue.expireBelowStart(leases, letters, now);
       const first = firstDeadLetter(leases, letters);
       const end = Math.min(upTo + 1, letters.log.visibleHighWatermark);
-      if (end <= first) return 0;
+      if (end <= first) return { leases, first, end };
       const leased = leases.modify(letters, first);
       const isUnderWay = leased.redrive !== undefined && leased.next < leased.redrive.end;
       leased.setRedrive(isUnderWay ? leased.next : first, { source: topic, end });
-      return end - first;
+      return { leases, first, end };
     });
     this.#leases.wake(groupId);
-    return count;
+    return await countDeadLetters(leases, letters, first, end);
   }
 
   async purge(groupId: string, { topic, upTo = Infinity }: DeadLetterRange): Promise<number> {
@@ -142,19 +143,20 @@ export class QueueService implements QueuesApi {
       const first = firstDeadLetter(leases, letters);
       const end = Math.max(first, Math.min(upTo + 1, letters.log.visibleHighWatermark));
       if (end > first) leases.modify(letters, first).setRedrive(end, { source: topic, end });
-      let count = end - first;
+      let rejected = 0;
       // Records that the dead-letter topic rejected have no offset in it, so only a complete purge includes them.
       for (const leased of upTo === Infinity ? [...leases.all()] : []) {
         const { parked } = leased.counts(now);
         const topicId = this.#options.topics.get(leased.topic)?.entry.topicId;
         if (parked === 0 || topicId === undefined || (leased.redrive?.source ?? leased.topic) !== topic) continue;
         leases.modify({ topic: leased.topic, partition: leased.partition, topicId }).unpark(false);
-        count += parked;
+        rejected += parked;
       }
-      return count;
+      return { leases, first, end, rejected };
     });
     this.#leases.timers.schedule(queue);
-    return await stored;
+    const { leases, first, end, rejected } = await stored;
+    return rejected + await countDeadLetters(leases, letters, first, end);
   }
 
   /**

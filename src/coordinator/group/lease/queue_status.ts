@@ -2,6 +2,7 @@
 import type { Offset } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { GroupLag } from "../groups_api.ts";
+import { countDeadLetters } from "./dead_letter_count.ts";
 import { deadLetterTopic } from "./dead_letters.ts";
 import type { GroupLeases } from "./group_leases.ts";
 import type { QueueStatus, TopicDepth } from "./leases_api.ts";
@@ -39,23 +40,26 @@ export async function readStatus(queue: QueueHandle): Promise<QueueStatus | null
   if (group?.isQueue !== true) return null;
   const { leases } = group;
   const byTopic = Map.groupBy(targets, ({ topic }) => topic);
-  const measured = sources.map((topic) =>
-    measure(queue, leases, topic, byTopic.get(topic) ?? [], byTopic.get(deadLetterTopic(topic, groupId))?.[0])
-  );
+  const lettersOf = (topic: string): Target | undefined => byTopic.get(deadLetterTopic(topic, groupId))?.[0];
+  const measured = sources.map((topic) => measure(queue, leases, topic, byTopic.get(topic) ?? [], lettersOf(topic)));
   const problem = problemOf(queue, leases, targets);
   const { settings: stored = null, owner = null, isPaused = false } = leases.queue ?? {};
   const settings = stored?.push === undefined ? stored : { ...stored, push: { ...stored.push, secrets: [] } };
   const ages = await queue.options.leaderLagsMs(measured.flatMap(({ oldest }) => oldest));
-  const topics = measured.map(({ depth, oldest }): TopicDepth => {
+  const letterCounts = await Promise.all(measured.map(async ({ depth: { topic, deadLettersFrom = 0 } }) => {
+    const target = lettersOf(topic);
+    return target ? await countDeadLetters(leases, target, deadLettersFrom, target.log.visibleHighWatermark) : 0;
+  }));
+  const topics = measured.map(({ depth, oldest }, at): TopicDepth => {
     const known = ages.splice(0, oldest.length).filter((age) => age !== null);
     const oldestReadyMs = known.length === 0 && oldest.length > 0 ? null : known.reduce((a, b) => Math.max(a, b), 0);
-    return { ...depth, oldestReadyMs };
+    return { ...depth, dead: depth.dead + letterCounts[at]!, oldestReadyMs };
   });
   const name = owner === null || owner.kind === "anonymous" ? null : owner.name;
   return { groupId, settings, owner: name, isPaused, topics, deliveries: { ...leases.deliveries }, problem };
 }
 
-/** `oldest` has the lowest ready offset of each partition. */
+/** `oldest` has the lowest ready offset of each partition. `dead` omits the records in the dead-letter topic. */
 function measure(
   { groupId, now }: QueueHandle,
   leases: GroupLeases,
@@ -82,9 +86,7 @@ function measure(
     oldest.push({ groupId, topic: target.topic, partition, offset, end, lag: end - offset, advancedMs: 0 });
   }
   if (letters === undefined) return { depth, oldest };
-  const deadLettersFrom = firstDeadLetter(leases, letters);
-  depth.dead += Math.max(0, letters.log.visibleHighWatermark - deadLettersFrom);
-  return { depth: { ...depth, deadLettersFrom }, oldest };
+  return { depth: { ...depth, deadLettersFrom: firstDeadLetter(leases, letters) }, oldest };
 }
 
 function problemOf(queue: QueueHandle, leases: GroupLeases, targets: readonly Target[]): string | null {
