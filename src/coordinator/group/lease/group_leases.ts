@@ -246,9 +246,18 @@ export class GroupLeases {
     if (!isFresh) this.modify(target, start).touch();
   }
 
-  /** See `LeasedPartition.expireBelow`. */
+  /** Whether the group's settings list the topic. */
+  isConfiguredFor(topic: string): boolean {
+    return this.#queue?.settings?.topics.includes(topic) === true;
+  }
+
+  /**
+   * See `LeasedPartition.expireBelow`. Storing the settings commits an offset for every partition. One that has none was
+   * created later, so all of its records are the queue's jobs.
+   */
   expireBelow(target: IdentifiedPartition, startOffset: Offset, now: Now): number {
-    const floor = this.partitionOf(target)?.floor ?? this.#committedOffset(target) ?? Infinity;
+    const floor = this.partitionOf(target)?.floor ?? this.#committedOffset(target) ??
+      (this.isConfiguredFor(target.topic) ? 0 : Infinity);
     return floor < startOffset ? this.modify(target).expireBelow(startOffset, now) : 0;
   }
 

@@ -98,8 +98,8 @@ export class Poll {
       leases.notePoll(caller, owner, mode);
       for (const target of targets) {
         if (target.log.failure !== null) continue;
-        leases.keepOffset(target, target.log.startOffset, now);
         queue.expireBelowStart(leases, target, now);
+        leases.keepOffset(target, target.log.startOffset, now);
       }
       leases.commitIfChanged(requestId, now);
     }, owner));

@@ -53,9 +53,13 @@ export class QueueService implements QueuesApi {
     assertOffsetsFit(queue, targets, chargedName(owner));
     const started = new Set(targets.filter((each) => queue.leases?.hasStarted(each)).map(({ topic }) => topic));
     const skipsBacklog = ({ topic }: Target): boolean => settings.start === "latest" && !started.has(topic);
-    for (const target of targets) if (target.log.failure !== null && skipsBacklog(target)) throw target.log.failure;
+    for (const target of targets) {
+      const hasStart = queue.leases?.hasStarted(target) || queue.leases?.isConfiguredFor(target.topic);
+      if (target.log.failure !== null && (skipsBacklog(target) || !hasStart)) throw target.log.failure;
+    }
     try {
       await queue.commit((leases, now) => {
+        for (const target of targets) if (!skipsBacklog(target)) queue.expireBelowStart(leases, target, now);
         leases.updateQueue({ settings, owner });
         leases.problems.delete("retention");
         for (const target of targets) {

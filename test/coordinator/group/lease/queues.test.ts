@@ -191,6 +191,23 @@ test("retention counts and logs the unfinished jobs that it deletes", async () =
   deepEqual(await (await fixture.restart()).depth(), { inFlight: 1, expired: 2 });
 });
 
+test("jobs that are deleted from a new partition before its first poll count as expired", async () => {
+  await using fixture = await open();
+  const { queue, broker } = fixture;
+  await queue.enqueue("deleted before the queue existed");
+  await broker.deleteRecordsBefore("orders", 0, 1);
+  await queue.configure();
+  const record = { key: null, value: null, headers: [] };
+  for (const [at, notice] of [() => queue.acquire(), () => queue.configure(), () => queue.status()].entries()) {
+    const partition = at + 1;
+    await broker.alterTopic("orders", { partitions: partition + 1 });
+    await broker.produceRecords("orders", [{ record, partition }], { acks: "all" });
+    await broker.deleteRecordsBefore("orders", partition, 1);
+    await notice();
+    deepEqual(await queue.depth(), { expired: partition });
+  }
+});
+
 test("retainUnfinished keeps jobs beyond retention.ms until they are finished", async () => {
   await using fixture = await open({ retentionCheckMs: 5_000 });
   const { queue, broker, clock } = fixture;
