@@ -1,10 +1,14 @@
 /** Verifies the HTTP client with what ordinary code passes to it, and in the environments where such code runs. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { isBytes } from "../../../src/bytes/is_bytes.ts";
 import type { RecordInput } from "../../../src/client/http/client_interface.ts";
 import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
+
+// Starting a cluster for each test would be slow, so the tests share a broker and use different topics.
+const broker = await startBroker();
+after(() => broker.stop());
 
 const NOWHERE = "http://broker.invalid";
 
@@ -45,7 +49,6 @@ test("transport does not retry local errors, but retries the network errors of e
 });
 
 test("produce does not retry an idempotency key that cannot be sent", async () => {
-  await using broker = await startBroker();
   const { log } = testClient(broker.http, { onRetry: () => assert.fail("retried") });
   for (const idempotencyKey of ["注文-1", "two\nlines"]) {
     await assert.rejects(log.produce("orders", { value: 1 }, { idempotencyKey }), { code: "invalid_parameter" });
@@ -59,7 +62,6 @@ test("HttpClient constructor rejects a URL that fetch cannot use", () => {
 });
 
 test("consume waits for a missing topic and misses none of its records", async () => {
-  await using broker = await startBroker();
   for (const stream of [false, true]) {
     const topic = `late-${stream}`;
     const missed = Promise.withResolvers<void>();
@@ -79,21 +81,19 @@ test("consume waits for a missing topic and misses none of its records", async (
 });
 
 test("consume fails for a missing topic if it does not follow, or if the topic was deleted", async () => {
-  await using broker = await startBroker();
   const { log } = testClient(broker.http);
-  await log.produce("orders", { value: 1 });
-  const { cursor } = await log.read("orders", { waitSeconds: 59.5 });
-  await log.topics.delete("orders");
-  await assert.rejects(collect(log.consume("orders", { follow: false })), { code: "unknown_topic" });
-  await assert.rejects(collect(log.consume("orders", { cursor })), { code: "unknown_topic" });
+  await log.produce("deleted", { value: 1 });
+  const { cursor } = await log.read("deleted", { waitSeconds: 59.5 });
+  await log.topics.delete("deleted");
+  await assert.rejects(collect(log.consume("deleted", { follow: false })), { code: "unknown_topic" });
+  await assert.rejects(collect(log.consume("deleted", { cursor })), { code: "unknown_topic" });
 });
 
 for (const [name, codec] of Object.entries(CODECS)) {
   test(`${name}: topic round-trips every JSON value, including strings`, async () => {
-    await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
-    await log.topics.create("values", { config: { "cleanup.policy": "compact" } });
-    const topic = log.topic("values");
+    await log.topics.create(`values-${name}`, { config: { "cleanup.policy": "compact" } });
+    const topic = log.topic(`values-${name}`);
     const values = ["text", "123", "", 123, false, { a: [1] }, null];
     await topic.produce(values.map((value, at) => ({ key: `k${at}`, value })));
     assert.deepEqual((await topic.read()).records.map((record) => record.json()), values);
@@ -103,31 +103,30 @@ for (const [name, codec] of Object.entries(CODECS)) {
   });
 
   test(`${name}: produce stores the first record with a dedupId, and reports the others`, async () => {
-    await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
-    assert.deepEqual(await log.produce("events", { value: 1, dedupId: "注文 1" }), { partition: 0, offset: 0 });
-    const repeat = await log.produce("events", { value: 2, dedupId: "注文 1" });
+    assert.deepEqual(await log.produce(`events-${name}`, { value: 1, dedupId: "注文 1" }), { partition: 0, offset: 0 });
+    const repeat = await log.produce(`events-${name}`, { value: 2, dedupId: "注文 1" });
     assert.deepEqual(repeat, { partition: 0, offset: 0, duplicate: true });
-    await assert.rejects(log.produce("events", { value: 3, dedupId: "" }), { code: "invalid_record" });
+    await assert.rejects(log.produce(`events-${name}`, { value: 3, dedupId: "" }), { code: "invalid_record" });
   });
 
   test(`${name}: produce sends a value above the body limit if its topic allows it`, async () => {
-    await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
-    await log.topics.create("photos", { config: { "max.message.bytes": "4300000" } });
+    await log.topics.create(`photos-${name}`, { config: { "max.message.bytes": "4300000" } });
     const value = new Uint8Array(4_250_000).fill(200);
-    assert.deepEqual(await log.produce("photos", { key: "p1", value }), { partition: 0, offset: 0 });
+    assert.deepEqual(await log.produce(`photos-${name}`, { key: "p1", value }), { partition: 0, offset: 0 });
   });
 
   test(`${name}: a record has headers.get, can be a response body, and can be produced again`, async () => {
-    await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
-    await log.produce("orders", [{ value: "a", headers: [["h", "1"], ["h", "2"], ["n", null]] }, { value: "b" }]);
-    const [first, second] = (await log.read("orders")).records;
+    await log.produce(`orders-${name}`, [{ value: "a", headers: [["h", "1"], ["h", "2"], ["n", null]] }, {
+      value: "b",
+    }]);
+    const [first, second] = (await log.read(`orders-${name}`)).records;
     assert.deepEqual(["h", "n", "H"].map((header) => first!.headers.get(header)), ["2", null, undefined]);
     assert.equal(second!.headers.get("h"), undefined);
     assert.equal(await new Response(first!.bytes()).text(), "a");
-    assert.deepEqual(await log.produce("copies", first!), { partition: 0, offset: 0 });
+    assert.deepEqual(await log.produce(`copies-${name}`, first!), { partition: 0, offset: 0 });
   });
 }
 

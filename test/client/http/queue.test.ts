@@ -1,20 +1,26 @@
 /** Verifies queues against a real broker. `queue_worker.test.ts` covers the worker's timing. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import type { EnqueueOptions, Job } from "../../../src/client/http/client_interface.ts";
 import { NonRetryable, RetryAfter } from "../../../src/client/http/job.ts";
 import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
 
+// Starting a cluster for each test would be slow, so the tests share a broker and use different topics.
+const broker = await startBroker();
+after(() => broker.stop());
+
+let topics = 0;
+const newTopic = (): string => `jobs-${++topics}`;
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 const QUIET = { drain: true, onError: () => {} };
 
 for (const [name, codec] of Object.entries(CODECS)) {
   test(`${name}: workers share a queue, and finish each job once despite retries`, async () => {
-    await using broker = await startBroker({ partitions: 3 });
     const { log, requests, assertNoTimers } = testClient(broker.http, {}, codec);
-    const queue = log.queue<number>("jobs");
+    const queue = log.queue<number>(newTopic());
+    await log.topics.create(queue.topic, { partitions: 3 });
     await Promise.all(numbers(30).map((data) => queue.enqueue(data, { key: `k${data}` })));
-    assert.equal(requests.length, 1);
+    assert.equal(requests.filter((request) => request.endsWith("/records")).length, 1);
     const done: number[] = [];
     const ids = new Set<string>();
     const handler = ({ id, data, attempt }: Job<number>): void => {
@@ -31,7 +37,6 @@ for (const [name, codec] of Object.entries(CODECS)) {
 }
 
 test("a worker that starts before its topic exists receives every kind of JSON value", async () => {
-  await using broker = await startBroker();
   const { log, assertNoTimers } = testClient(broker.http);
   const queue = log.queue("late", { group: "a/b ü" });
   await queue.work(() => {}, { drain: true }).done;
@@ -46,8 +51,7 @@ test("a worker that starts before its topic exists receives every kind of JSON v
 
 for (const ordering of ["partition", "key"] as const) {
   test(`${ordering} ordering holds across failures`, async () => {
-    await using broker = await startBroker();
-    const queue = testClient(broker.http).log.queue<number>("jobs");
+    const queue = testClient(broker.http).log.queue<number>(newTopic());
     await Promise.all(numbers(24).map((data) => queue.enqueue(data, { key: `k${data % 2}` })));
     await queue.configure({ ordering });
     const done: number[][] = [[], []];
@@ -60,8 +64,7 @@ for (const ordering of ["partition", "key"] as const) {
 }
 
 test("stop returns unstarted jobs to the next worker without using up an attempt", async () => {
-  await using broker = await startBroker();
-  const queue = testClient(broker.http).log.queue<number>("jobs");
+  const queue = testClient(broker.http).log.queue<number>(newTopic());
   await Promise.all(numbers(4).map((data) => queue.enqueue(data)));
   await queue.configure({ ordering: "partition", maxAttempts: 1 });
   const worker = queue.work(() => void worker.stop(), { concurrency: 4 });
@@ -72,8 +75,7 @@ test("stop returns unstarted jobs to the next worker without using up an attempt
 });
 
 test("dead letters can be listed, purged and redriven", async () => {
-  await using broker = await startBroker();
-  const queue = testClient(broker.http).log.queue<number>("jobs");
+  const queue = testClient(broker.http).log.queue<number>(newTopic());
   await Promise.all(numbers(3).map((data) => queue.enqueue(data)));
   assert.deepEqual([(await queue.depth()).ready, await collect(queue.deadLetters())], [3, []]);
   await queue.work(({ data }) => Promise.reject(new NonRetryable(`no ${data}`)), QUIET).done;
@@ -89,8 +91,7 @@ test("dead letters can be listed, purged and redriven", async () => {
 });
 
 test("pause stops delivery until resume", async () => {
-  await using broker = await startBroker();
-  const queue = testClient(broker.http).log.queue("jobs");
+  const queue = testClient(broker.http).log.queue(newTopic());
   await queue.enqueue(1);
   let count = 0;
   await queue.configure({});
@@ -103,8 +104,7 @@ test("pause stops delivery until resume", async () => {
 });
 
 test("enqueue deduplicates, and fails only the invalid jobs of a batch", async () => {
-  await using broker = await startBroker();
-  const queue = testClient(broker.http).log.queue("jobs");
+  const queue = testClient(broker.http).log.queue(newTopic());
   assert.deepEqual(await queue.enqueue(1, { dedupId: "a" }), { partition: 0, offset: 0 });
   assert.deepEqual(await queue.enqueue(2, { dedupId: "a" }), { partition: 0, offset: 0, duplicate: true });
   const results = await Promise.allSettled([3, NaN, "x".repeat(1_100_000), 4].map((data) => queue.enqueue(data)));
@@ -117,8 +117,7 @@ test("enqueue deduplicates, and fails only the invalid jobs of a batch", async (
 
 for (const [name, codec] of Object.entries(CODECS)) {
   test(`${name}: a delayed job runs when it is due, unless it is cancelled`, async () => {
-    await using broker = await startBroker();
-    const queue = testClient(broker.http, {}, codec).log.queue("jobs");
+    const queue = testClient(broker.http, {}, codec).log.queue(newTopic());
     const deliverAt = new Date(Date.now() + 86_400_000);
     const [later] = await Promise.all([
       queue.enqueue("later", { deliverAt }),
