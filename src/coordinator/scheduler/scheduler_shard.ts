@@ -254,7 +254,7 @@ export class SchedulerShard {
     onError(new SentinelError(outcome.error!.code, detail));
   }
 
-  /** Step 2. If the topic's config has changed and some records are now invalid, bisects to publish the others. */
+  /** Step 2. If the topic rejects some of the records, bisects to publish the others. */
   async #publish(topicId: string, due: readonly Due[], outcome: Publication): Promise<void> {
     const { topics, partitionClient } = this.#options;
     const name = topics.nameOf(topicId);
@@ -264,17 +264,20 @@ export class SchedulerShard {
       dedupId: encodeBase64(key),
       ...(partition !== null && { partition }),
     }));
-    try {
-      for (const each of (await partitionClient().produceIdempotent(name, null, records, PUBLISH_OPTIONS)).outcomes) {
-        if (each.ok) outcome.published.push(...each.indexes.map((at) => due[at]!));
-        else outcome.error = asSentinelError(each.error);
-      }
-    } catch (thrown) {
+    const onFailure = async (failed: readonly Due[], thrown: unknown): Promise<void> => {
       outcome.error = asSentinelError(thrown);
       if (outcome.error.code !== "too_large" && outcome.error.code !== "invalid_record") return;
-      if (due.length === 1) return void outcome.rejected.push(due[0]![0]);
-      await this.#publish(topicId, due.slice(0, due.length >> 1), outcome);
-      await this.#publish(topicId, due.slice(due.length >> 1), outcome);
+      if (failed.length === 1) return void outcome.rejected.push(failed[0]![0]);
+      await this.#publish(topicId, failed.slice(0, failed.length >> 1), outcome);
+      await this.#publish(topicId, failed.slice(failed.length >> 1), outcome);
+    };
+    const result = await partitionClient().produceIdempotent(name, null, records, PUBLISH_OPTIONS)
+      .catch((thrown: unknown) => onFailure(due, thrown));
+    for (const each of result?.outcomes ?? []) {
+      const covered = each.indexes.map((at) => due[at]!);
+      if (each.ok) outcome.published.push(...covered);
+      // Only the partition's leader knows a record's size after compression.
+      else await onFailure(covered, each.error);
     }
   }
 

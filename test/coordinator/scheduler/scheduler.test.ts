@@ -183,3 +183,17 @@ test("a new leader publishes the scheduled records without reading the others", 
   ok(bytes < 500_000, `read ${bytes} of 2,500,000 bytes`);
   deepEqual([await world.read(others[0]!, "jobs"), await pending(others[1]!.broker.routed)], [["a"], 50]);
 });
+
+test("a record that exceeds max.message.bytes only after compression blocks no others", async () => {
+  const config = { "compression.type": "lz4", "max.message.bytes": "1000" };
+  const { world, api, schedule, pending } = await startStandalone(config);
+  let seed = 1;
+  const incompressible = Uint8Array.from({ length: 925 }, () => seed = seed * 48_271 % 0x7fff_ffff);
+  const large = delayed("", 1_000, { record: { key: null, value: incompressible, headers: [] } });
+  const [, rejected] = await schedule(api, [delayed("a", 1_000), large, delayed("b", 1_000), delayed("c", 3_000)]);
+  await world.pass(4_000);
+  const partitions = [{ topic: "jobs", partition: 0, offset: 0, maxBytes: 9_000 }];
+  const [fetched] = await world.done(api.fetch({ partitions, minBytes: 0, maxBytes: 9_000, waitMs: 0 }).result);
+  deepEqual([fetched!.batches.length, await pending(api)], [3, 1]);
+  await world.done(api.scheduled.cancel("jobs", rejected!.offset));
+});
