@@ -1,6 +1,5 @@
 /** Operations on scheduled records. `coordinator/scheduler/` stores and publishes them. */
 import { SentinelError } from "../../base/errors.ts";
-import type { Owner } from "../../base/fair_share.ts";
 import { type Offset, type PartitionId, randomUuid, type TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { encodeBase64 } from "../../bytes/base64.ts";
@@ -18,10 +17,7 @@ import { produceDeduplicated } from "./deduplication.ts";
 import { internalOperation, onCluster, onTopic, operation, property } from "./operation.ts";
 import { authorizeProduce, bytesOf } from "./records.ts";
 
-export interface ScheduleOptions extends Pick<IdempotentOptions, "acks" | "owner" | "isRetryKey"> {
-  /** For a client, the dispatcher sets it to `Caller.owner`. */
-  readonly account?: Owner;
-}
+export type ScheduleOptions = Pick<IdempotentOptions, "acks" | "owner" | "chargedTo" | "isRetryKey">;
 
 export interface ScheduleResult {
   /** The outcomes of the records without a due time, and the error of the others if they could not be stored. */
@@ -41,9 +37,10 @@ export const SCHEDULED_OPERATIONS = {
     acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
     route: "local",
     quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
+    withOwner: ([topic, key, records, options], chargedTo) => [topic, key, records, { ...options, chargedTo }],
     intercept: (caller, [topic, key, records, options], next) => {
-      const owned = { ...options, owner: ownerOf(caller.authorizer.principal), account: caller.owner };
-      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]));
+      const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
+      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]), caller.owner);
     },
   }),
 
@@ -125,7 +122,7 @@ async function produce(
 ): Promise<ScheduleResult> {
   node.assertRunning();
   assertNotInternal(name);
-  const { acks, owner = "", account = null } = options;
+  const { acks, owner = "", chargedTo } = options;
   if (acks === "none") {
     throw new SentinelError("invalid_parameter", "A delayed record requires acks to be leader or all");
   }
@@ -134,7 +131,7 @@ async function produce(
   // The constructor validates the key.
   new DedupRequest({ sha256: node.platform.sha256, partitioner: node.settings.partitioner }, key, [], options);
   await node.requireFeature("scheduledRecords", "delay a record");
-  const { topicId } = (await validatedTopic(node, name, records)).entry;
+  const { topicId } = (await validatedTopic(node, name, records, chargedTo)).entry;
   await node.scheduler.prepare();
 
   const all = records.map((_, at) => at);
@@ -153,7 +150,7 @@ async function produce(
   });
   const partition = node.scheduler.partitionOf(topicId)!;
   try {
-    const request = { topicId, owner, account, records: toSchedule };
+    const request = { topicId, owner, account: chargedTo ?? null, records: toSchedule };
     const stored = await node.router.run(SCHEDULER_RPCS.schedule, [SCHEDULED_TOPIC, partition, request]);
     return { outcomes, scheduled: new Map(stored.map((ack, at) => [delayed[at]!, ack])) };
   } catch (error) {
@@ -162,9 +159,14 @@ async function produce(
 }
 
 /** Returns the topic, which is created if necessary, once it is known to accept all the records. */
-async function validatedTopic(node: BrokerNode, name: string, records: readonly ProducerRecord[]): Promise<Topic> {
+async function validatedTopic(
+  node: BrokerNode,
+  name: string,
+  records: readonly ProducerRecord[],
+  owner?: string,
+): Promise<Topic> {
   await node.refreshIfUnknown([name]);
-  const topic = node.topics.get(name) ?? await node.produceService.createFor(name, records);
+  const topic = node.topics.get(name) ?? await node.produceService.createFor(name, records, owner);
   const settings = withClockTolerance(topic.settings, node.clusterClock);
   for (const routed of node.produceService.route(name, records, topic.entry.partitions)) {
     splitIntoBatches(routed, settings, node.clusterClock.nowMs(), true);

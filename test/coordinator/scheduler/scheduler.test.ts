@@ -197,3 +197,16 @@ test("a record that exceeds max.message.bytes only after compression blocks no o
   deepEqual([fetched!.batches.length, await pending(api)], [3, 1]);
   await world.done(api.scheduled.cancel("jobs", rejected!.offset));
 });
+
+test("a request with delayed records counts against its principal's shares of topics and pending records", async () => {
+  using _limits = overrideLimits({ topicsMax: 6, brokerPendingObjectsMax: 8 });
+  const { world, node, api, schedule } = await startStandalone();
+  await schedule(api, [delayed("a", DAY_MS)]);
+  const alice = userOf(node, "alice", "write", "create");
+  const produce = (topic: string, count = 1) =>
+    alice.scheduled.produce(topic, null, new Array(count).fill(delayed("a", DAY_MS)), { acks: "all" });
+  const both = await world.done(Promise.allSettled([produce("jobs", 4), produce("jobs")]));
+  deepEqual(both.map(({ status }) => status), ["fulfilled", "rejected"]);
+  for (const topic of ["first", "second"]) await world.done(produce(topic));
+  await rejects(world.done(produce("third")), { message: /alice has 2 topics/ });
+});
