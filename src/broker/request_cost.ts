@@ -26,6 +26,7 @@ export class RequestCost {
   #bytes = 0;
   /** Zero while the request is within `LIMITS.requestCostFreeBytes`, and otherwise equal to `#bytes`. */
   #chargedBytes = 0;
+  #isReleased = false;
 
   /** Without `memory`, only the limit for one request applies. */
   constructor(memory?: FairShare, owner: Owner = null, bytesMax: number = LIMITS.requestCostBytesMax) {
@@ -36,9 +37,10 @@ export class RequestCost {
 
   /**
    * Charges `bytes` more. Throws `too_large` if the request can never be served, and `overloaded` if the budget or the
-   * owner's share of it is exhausted.
+   * owner's share of it is exhausted. After `release` it throws too, which stops work that has outlived its request.
    */
   add(bytes: number): void {
+    if (this.#isReleased) throw new SentinelError("invalid_request", "The request has already ended");
     const total = this.#bytes + bytes;
     if (total > LIMITS.requestCostFreeBytes) this.#assertFits(total);
     this.set(total);
@@ -55,15 +57,17 @@ export class RequestCost {
 
   /** Replaces the charge without checking any limit, for a response that must not be dropped. */
   set(bytes: number): void {
+    if (this.#isReleased) return;
     const chargedBytes = bytes > LIMITS.requestCostFreeBytes ? bytes : 0;
     if (chargedBytes !== this.#chargedBytes) this.#memory?.add(this.#owner, chargedBytes - this.#chargedBytes);
     this.#bytes = bytes;
     this.#chargedBytes = chargedBytes;
   }
 
-  /** Idempotent. */
+  /** Idempotent and final, because a later charge would never be released. To reuse the cost, call `set(0)` instead. */
   release(): void {
     this.set(0);
+    this.#isReleased = true;
   }
 
   #assertFits(total: number): void {

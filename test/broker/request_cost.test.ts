@@ -1,12 +1,15 @@
 import { deepEqual, equal, match, ok, rejects, throws } from "node:assert/strict";
 import { test } from "node:test";
 import { requestFrame as nativeFrame } from "../../bench/frame_client.ts";
+import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { createRequestMemory, RequestCost } from "../../src/broker/request_cost.ts";
+import type { TopicPartition } from "../../src/coordinator/group/types.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import { FetchSessions } from "../../src/protocols/kafka/fetch_sessions.ts";
 import { HandlerRegistry } from "../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
+import { offsetFetchHandler } from "../../src/protocols/kafka/handlers/offset_fetch.ts";
 import { KafkaSession } from "../../src/protocols/kafka/kafka_session.ts";
 import { describeConfigsApi } from "../../src/protocols/kafka/wire/messages/describe_configs.ts";
 import { fetchApi } from "../../src/protocols/kafka/wire/messages/fetch.ts";
@@ -187,4 +190,42 @@ test("HTTP charges documents before parsing them, and error lists until they are
   ok(requestMemory.used > 100_000);
   equal((await invalid.json() as { errors: unknown[] }).errors.length, 5_000);
   equal(requestMemory.used, 0);
+});
+
+test("an HTTP body that continues after its request has failed is not charged", async () => {
+  await using nobody = await openNobody();
+  const { requestMemory } = nobody;
+  const app = createHttpApp({ ...nobody.services, requestMemory });
+  const headers = { "content-type": "application/json" };
+  const request = new Request("http://localhost/v1/acls", { method: "POST", headers });
+  let onChunk = (_count: number): void => {};
+  const readBody = (onBytes = onChunk): Promise<Uint8Array> => {
+    onChunk = onBytes;
+    return Promise.reject(new SentinelError("timed_out", "The body is too slow"));
+  };
+  await app.handle(request, { ...requestContext(request), readBody });
+  throws(() => onChunk(100_000));
+  equal(requestMemory.used, 0);
+});
+
+test("an OffsetFetch that has failed is not charged for the groups that respond later", async () => {
+  await using kafka = await openKafka({ offsetsTopicPartitions: 1 });
+  await kafka.broker.createTopic("orders");
+  const partitions = [{ partitionIndex: 0, committedOffset: 0, committedMetadata: "m".repeat(4_096) }];
+  await kafka.call(offsetCommitApi, 2, { groupId: "g", topics: [{ name: "orders", partitions }] } as never);
+  const slow = Promise.withResolvers<void>();
+  const fetchOffsets = async (groupId: string, wanted: readonly TopicPartition[]) => {
+    if (groupId === "slow") await slow.promise;
+    return await kafka.broker.groups.fetchOffsets("g", wanted);
+  };
+  const groups = Object.entries({ large: 1_000, slow: 10 }).map(([groupId, count]) => (
+    { groupId, topics: [{ name: "orders", partitionIndexes: Array(count).fill(0) }] }
+  ));
+  const memory = createRequestMemory(4 * MIB);
+  const context = { apiVersion: 8, broker: { groups: { fetchOffsets } }, cost: new RequestCost(memory) };
+  await rejects(async () => await offsetFetchHandler.handle({ groups } as never, context as never), /request memory/);
+  context.cost.release();
+  slow.resolve();
+  await turns();
+  equal(memory.used, 0);
 });

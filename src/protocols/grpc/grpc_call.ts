@@ -293,7 +293,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     } catch (thrown) {
       this.fail(asSentinelError(thrown));
     }
-    this.cost.release();
+    this.cost.set(0);
     this.#isWorking = false;
     this.#requestBytes = 0;
     this.#reportMemory();

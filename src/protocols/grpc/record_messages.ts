@@ -120,7 +120,7 @@ export class RecordMessages {
   #dropPage(): void {
     // Do not release the buffers after the call has ended, because a batch may still be decompressing.
     if (!this.#call.isOver) { for (const { refCount } of this.#page) refCount?.release(); }
-    this.#call.cost.release();
+    this.#call.cost.set(0);
     this.#page = this.#batches = [];
     this.#cursor = null;
   }
