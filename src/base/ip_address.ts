@@ -46,7 +46,11 @@ export function parseIpRange(text: string): IpRange | null {
 
 /** Returns a peer's IPv4 address or IPv6 /64 prefix. A single host can use every address of its /64. */
 export function networkOf(peer: string): string {
-  const address = addressOfPeer(peer);
+  return networkOfAddress(addressOfPeer(peer));
+}
+
+/** Like `networkOf`, for a result of `addressOfPeer`. */
+export function networkOfAddress(address: string): string {
   return address.includes(":") ? address.split(":", 4).join(":") : address;
 }
 

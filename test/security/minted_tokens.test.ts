@@ -312,3 +312,10 @@ test("FairQueue serves addresses in turn, and sheds the tasks of the busiest one
   deepEqual([order, rejected.flat()], [["a0", "a1", "b1", "c1", "a2"], ["a3", "a4", "a5"]]);
   deepEqual(await run("a6"), []);
 });
+
+test("FairQueue treats an IPv6 /64 as one client, so that a host with many addresses cannot lock out others", async () => {
+  const queue = new FairQueue(1, 2, "tasks");
+  const addresses = ["fd00:0:0:1:0:0:0:1", "fd00:0:0:1:0:0:0:2", "fd00:0:0:1:0:0:0:3", "10.0.0.1"];
+  const results = await Promise.allSettled(addresses.map((address) => queue.run(address, async () => {})));
+  deepEqual(results.map(({ status }) => status), ["fulfilled", "fulfilled", "rejected", "fulfilled"]);
+});
