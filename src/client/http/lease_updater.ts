@@ -17,6 +17,8 @@ export interface LeaseUpdate {
   /** Omitted for an extend, which covers the entire lease. */
   readonly offsets?: readonly number[];
   readonly failure?: JobFailure;
+  /** For an extend: the new duration. The default is the queue's current setting, which the worker does not know. */
+  readonly ms?: number;
   /** Called once, with null on success. The error `lease_fenced` means that the worker has lost the lease. */
   readonly settle: (error: unknown) => void;
 }
@@ -85,9 +87,9 @@ export class LeaseUpdater {
   #post(entries: readonly (readonly LeaseUpdate[])[]): Promise<(ClientError | null)[]> {
     const body: Record<string, object[]> = {};
     for (const updates of entries) {
-      const { kind, lease, failure } = updates[0]!;
+      const { kind, lease, ms, failure } = updates[0]!;
       const offsets = kind === "extends" ? undefined : updates.flatMap((update) => update.offsets!);
-      (body[kind] ??= []).push({ lease, offsets, ...failure });
+      (body[kind] ??= []).push({ lease, offsets, ms, ...failure });
     }
     const request = jsonRequest("POST", this.#path, body, this.#signal);
     return this.#transport.retry(this.#signal, async (attempt) => {

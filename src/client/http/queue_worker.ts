@@ -320,7 +320,7 @@ export class PollingWorker<Data> implements QueueWorker {
         if (isFenced || (error !== null && leftMs < POLL_PAUSE_MS)) this.#lose(lease, error);
         else this.#renewLater(lease, leftMs);
       };
-      this.#updater.add({ kind: "extends", lease: lease.token, settle });
+      this.#updater.add({ kind: "extends", lease: lease.token, ms: lease.durationMs, settle });
     });
   }
 

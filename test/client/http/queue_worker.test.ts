@@ -103,7 +103,8 @@ test("work renews a lease at a third of its duration until the job is finished",
   await script.grant([0]);
   for (let count = 0; count < 6; count++) {
     await script.advance(10_000);
-    assert.deepEqual(await script.updates(), [{ extends: [{ lease: "L" }] }]);
+    // Without `ms`, a visibility timeout that was shortened meanwhile would end the lease before the next renewal.
+    assert.deepEqual(await script.updates(), [{ extends: [{ lease: "L", ms: 30_000 }] }]);
   }
   script.jobs[0]!.resolve();
   await script.advance(20_000);
