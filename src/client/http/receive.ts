@@ -44,7 +44,7 @@ export function createReceiver<Data, Env>(
     if (body instanceof Response) return body;
     const delivery = deliveryOf(body);
     if (delivery === null) return new Response("The body is not a delivery of jobs", { status: 400 });
-    return await runJobs(delivery, async (item) => {
+    return await runJobs(delivery, request.signal, async (item) => {
       try {
         await handler(jobOf<Data>(item.id, item.attempt, jsonCodec.storedRecord(item), request.signal), env as Env);
         return null;
@@ -105,15 +105,22 @@ function deliveryOf(body: Uint8Array): Delivery | null {
   }
 }
 
-/** `run` resolves with null on success. With `partition` ordering, jobs run in turn until one fails. */
+/**
+ * `run` resolves with null on success. With `partition` ordering, jobs run in turn until one fails or the request is
+ * aborted. The broker then sends the batch again, and the remaining jobs would run alongside their predecessors.
+ */
 async function runJobs(
   { ordering, records }: Delivery,
+  signal: AbortSignal,
   run: (item: Delivery["records"][number]) => Promise<JobFailure | null>,
 ): Promise<Response> {
   const results = ordering === "partition" ? [] : await Promise.all(records.map(run));
-  while (results.length < records.length && !results.at(-1)) results.push(await run(records[results.length]!));
+  while (results.length < records.length && !results.at(-1)) {
+    results.push(await run(records[results.length]!));
+    if (signal.aborted) break;
+  }
   const failures = results.flatMap((failure, at) => failure === null ? [] : [{ id: records[at]!.id, ...failure }]);
-  if (failures.length === 0) return new Response(null, { status: 204 });
+  if (failures.length === 0 && results.length === records.length) return new Response(null, { status: 204 });
   const length = REASONS_LENGTH_MAX / failures.length;
   const failed = failures.map((failure) => ({ ...failure, reason: failure.reason.slice(0, length).toWellFormed() }));
   return Response.json({ failed, skipped: records.slice(results.length).map(({ id }) => id) }, { status: 207 });

@@ -107,3 +107,15 @@ test("receive shortens reasons so that the broker can read the response to a ful
   const response = await handler(signed(bodyOf(Array(PUSH_LIMITS.batchRecordsMax).fill("0"))));
   ok((await response.text()).length < PUSH_LIMITS.responseBytesMax / 2);
 });
+
+test("receive starts no further job of an ordered batch once the broker has aborted the request", async () => {
+  const aborter = new AbortController();
+  const seen: unknown[] = [];
+  const handler = receive(({ data }) => {
+    seen.push(data);
+    aborter.abort();
+  }, QUIET);
+  const response = await handler(new Request(signed(bodyOf(["1", "2"], "partition")), { signal: aborter.signal }));
+  deepEqual([seen, response.status], [[1], 207]);
+  deepEqual(await response.json(), { failed: [], skipped: ["job-1"] });
+});
