@@ -102,24 +102,18 @@ export class Subscription {
   }
 
   async #step(): Promise<void> {
-    const { queue, settings, clock } = this.#options;
+    const { queue, clock } = this.#options;
     const others = Math.max(0, queue.heldLeases() - this.#inFlight);
     const leasesMax = this.#room(others);
     if (leasesMax === 0) {
       const closedMs = this.#window.opensMs - clock.monotonicMs();
       return await this.#sleep(closedMs > 0 ? Math.ceil(closedMs) : PUSH_LIMITS.recheckMs);
     }
-    const leaseRecordsMax = this.#window.isProbing ? 1 : settings.batchSize;
-    this.#poll = queue.acquire({
-      leasesMax,
-      leaseRecordsMax,
-      recordsMax: leasesMax * leaseRecordsMax,
-      bytesMax: PUSH_LIMITS.batchBytesMax,
-      leaseMs: settings.timeoutMs + PUSH_LIMITS.leaseMarginMs,
-      waitMs: PUSH_LIMITS.pollMs,
-    });
-    const leases = await this.#poll.result;
-    this.#poll = null;
+    // A job that has failed before may fail even though the endpoint works, so a probe prefers one that has not.
+    let leases = this.#window.isProbing ? await this.#acquire(leasesMax, { waitMs: 0, isFirstAttemptOnly: true }) : [];
+    if (leases.length === 0 && !this.#isStopped) {
+      leases = await this.#acquire(leasesMax, { waitMs: PUSH_LIMITS.pollMs });
+    }
     const unsent: LeaseChange[] = [];
     for (const lease of leases) {
       // The window may have closed during the poll.
@@ -127,6 +121,25 @@ export class Subscription {
       else unsent.push({ kind: "release", claim: parseLeaseToken(lease.token) });
     }
     if (unsent.length > 0) await queue.change(unsent);
+  }
+
+  async #acquire(
+    leasesMax: number,
+    request: Pick<AcquireRequest, "waitMs" | "isFirstAttemptOnly">,
+  ): Promise<readonly AcquiredLease[]> {
+    const { queue, settings } = this.#options;
+    const leaseRecordsMax = this.#window.isProbing ? 1 : settings.batchSize;
+    this.#poll = queue.acquire({
+      ...request,
+      leasesMax,
+      leaseRecordsMax,
+      recordsMax: leasesMax * leaseRecordsMax,
+      bytesMax: PUSH_LIMITS.batchBytesMax,
+      leaseMs: settings.timeoutMs + PUSH_LIMITS.leaseMarginMs,
+    });
+    const leases = await this.#poll.result;
+    this.#poll = null;
+    return leases;
   }
 
   /** How many requests may start now, if `others` leases are held besides those of this instance. */

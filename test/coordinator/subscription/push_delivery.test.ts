@@ -200,3 +200,14 @@ test("push secrets are stored encrypted, and survive a rotation of the secret fi
   await restart(other);
   match((await world.status()).problem!, /cannot decrypt/);
 });
+
+test("push probes with a new job, so that the retries of ten bad jobs do not delay it", async () => {
+  const world = await PushFixture.standalone();
+  world.endpoint.respond = (request) => httpResponse(jobsOf(request)[0]!.value === "good" ? 204 : 500);
+  await world.configure({}, { backoff: { initialMs: 10_000, maxMs: 900_000 } });
+  await world.enqueue(...numbers(10));
+  await world.pass(15_000);
+  await world.enqueue("good");
+  await world.pass(30_000);
+  ok(world.deliveries.includes("good@1"), world.deliveries.join());
+});

@@ -225,8 +225,8 @@ export class GroupLeases {
   }
 
   /** Returns what can be acquired from a partition now. */
-  offers(target: TopicPartition, mode: LeaseMode, recordsMax: number, now: Now): Offer[] {
-    return this.partitionOf(target)?.offers(mode, recordsMax, now) ??
+  offers(target: TopicPartition, mode: LeaseMode, recordsMax: number, now: Now, isFirstAttemptOnly = false): Offer[] {
+    return this.partitionOf(target)?.offers(mode, recordsMax, now, isFirstAttemptOnly) ??
       [{ kind: "new", from: this.nextOffset(target), to: Infinity, recordsMax }];
   }
 

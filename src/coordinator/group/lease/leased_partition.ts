@@ -138,16 +138,17 @@ export class LeasedPartition {
   // -- Acquiring ----------------------------------------------------------------------------------------------------
 
   /** Returns enough offers for `recordsMax` records, lowest offsets first. */
-  offers(mode: LeaseMode, recordsMax: number, now: Now): Offer[] {
+  offers(mode: LeaseMode, recordsMax: number, now: Now, isFirstAttemptOnly = false): Offer[] {
     const table = this.#at(now);
+    const isWanted = ({ attempt }: Lease): boolean => !isFirstAttemptOnly || attempt === 0;
     let room = Math.min(recordsMax, LIMITS.leasedPartitionRecordsMax - table.counts.held);
     if (mode === "ordered") {
       const { first } = table;
       if (table.counts.held > 0) return [];
-      if (first !== undefined) return first.state === "ready" ? [offerOf(first, room)] : [];
+      if (first !== undefined) return first.state === "ready" && isWanted(first) ? [offerOf(first, room)] : [];
     }
     const offers: Offer[] = [];
-    for (const lease of table.lowest("ready", room)) {
+    for (const lease of table.lowest("ready", isFirstAttemptOnly ? LIMITS.leaseRecordsMax : room).filter(isWanted)) {
       if (room <= 0) break;
       const offer = offerOf(lease, room);
       offers.push(offer);

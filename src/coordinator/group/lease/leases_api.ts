@@ -22,6 +22,8 @@ export interface AcquireRequest {
   readonly leaseRecordsMax?: number | undefined;
   /** Limits the leases of the response. */
   readonly leasesMax?: number | undefined;
+  /** Skips the records that have already used an attempt. */
+  readonly isFirstAttemptOnly?: boolean | undefined;
   /** From before groups had settings. A group with settings rejects values that differ from its own. */
   readonly mode?: LeaseMode | undefined;
   readonly attemptsMax?: number | null | undefined;

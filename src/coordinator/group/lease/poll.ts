@@ -137,8 +137,8 @@ export class Poll {
   }
 
   async #readOffers(leases: GroupLeases, target: Target, terms: LeaseTerms): Promise<FetchedOffer[]> {
-    const offers = leases.offers(target, terms.mode, this.#recordsLeft, this.#queue.now);
-    const { memory } = this.#request;
+    const { memory, isFirstAttemptOnly } = this.#request;
+    const offers = leases.offers(target, terms.mode, this.#recordsLeft, this.#queue.now, isFirstAttemptOnly);
     const reserved = memory?.reserve(this.#bytesLeft) ?? this.#bytesLeft;
     this.#bytesLeft = Math.min(this.#bytesLeft, reserved);
     const log = withReadCache(target.log);
