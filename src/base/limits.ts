@@ -526,6 +526,8 @@ export const LIMITS = {
   /** Retry delay after a failed move to the dead-letter topic. It doubles from the first value to the second. */
   deadLetterRetryMsMin: 250,
   deadLetterRetryMs: 10_000,
+  /** How long an empty poll without `wait` waits for a move that blocks later jobs. A move takes three commits. */
+  deadLetterWaitMsMax: 2_000,
   /** Queues per /metrics response. Each has about a dozen series, and asks the leaders of its partitions. */
   metricsQueuesMax: 1_000,
   /** Lag series per /metrics response. A separate series counts the omitted ones. */

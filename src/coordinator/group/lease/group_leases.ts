@@ -146,6 +146,12 @@ export class GroupLeases {
     return count;
   }
 
+  /** Whether later records of a partition or key may be waiting for a record to be moved to the dead-letter topic. */
+  isBlockedByDeadRecords(now: Now): boolean {
+    for (const leased of this.all()) if (leased.mode !== "share" && leased.counts(now).dead > 0) return true;
+    return false;
+  }
+
   *all(): IterableIterator<LeasedPartition> {
     for (const partitions of this.#partitions.values()) yield* partitions.values();
   }

@@ -1,5 +1,6 @@
 /** Implements `LeasesApi`: repeats a `Poll` until it finds records or its time is up, and applies workers' changes. */
 import { KeyedMutex } from "../../../base/async.ts";
+import { LIMITS } from "../../../base/limits.ts";
 import type { Replica } from "../../../cluster/replica.ts";
 import { assertNotInternal } from "../../../metadata/internal_topics.ts";
 import type { Clock } from "../../../platform/clock.ts";
@@ -108,6 +109,8 @@ export class LeaseService implements LeasesApi {
     const queue = await QueueHandle.open(this.#options, groupId);
     const deadlineMs = clock.monotonicMs() + request.waitMs;
     let watch: Watch | null = null;
+    // An empty response would make a draining worker stop, although the next job is about to become ready.
+    let awaitsMove = request.waitMs === 0 && queue.leases?.isBlockedByDeadRecords(queue.now) === true;
     try {
       while (true) {
         const poll = new Poll(queue, request, this.#locks);
@@ -115,6 +118,13 @@ export class LeaseService implements LeasesApi {
         if (acquired.length > 0 || wait.isCancelled || this.#isStopping) return acquired;
         if (poll.shouldRepeat) continue;
         this.timers.schedule(queue);
+        if (awaitsMove) {
+          awaitsMove = false;
+          void this.timers.whenMoved(queue).then(wait.wake);
+          await wait.waitForWake(clock, LIMITS.deadLetterWaitMsMax);
+          if (wait.isCancelled) return [];
+          continue;
+        }
         const leftMs = deadlineMs - clock.monotonicMs();
         if (leftMs <= 0) return [];
         const replicas = queue.replicas(request.topics);
