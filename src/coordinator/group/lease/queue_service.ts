@@ -122,8 +122,8 @@ export class QueueService implements QueuesApi {
       const end = Math.min(upTo + 1, letters.log.visibleHighWatermark);
       if (end <= first) return { leases, first, end };
       const leased = leases.modify(letters, first);
-      const isUnderWay = leased.redrive !== undefined && leased.next < leased.redrive.end;
-      leased.setRedrive(isUnderWay ? leased.next : first, { source: topic, end });
+      const isInProgress = leased.redrive !== undefined && leased.next < leased.redrive.end;
+      leased.setRedrive(isInProgress ? leased.next : first, { source: topic, end });
       return { leases, first, end };
     });
     this.#leases.wake(groupId);
@@ -223,7 +223,7 @@ export class QueueService implements QueuesApi {
     }
   }
 
-  /** Notices records that retention deleted from queues that nobody polls, and retries failed config changes. */
+  /** Notices records that retention deleted from queues that no worker polls, and retries failed config changes. */
   async sweep(): Promise<void> {
     if (this.#isSweeping) return;
     this.#isSweeping = true;

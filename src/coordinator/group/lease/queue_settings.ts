@@ -44,7 +44,7 @@ export const QUEUE_DEFAULTS = {
 export interface StoredQueue {
   /** Null if workers poll the group without having configured it. */
   readonly settings: QueueSettings | null;
-  /** The principal that background work runs as: whoever stored the settings or, without settings, polled last. */
+  /** The principal that background work runs as: the caller that stored the settings or, without any, polled last. */
   readonly owner: Identity | null;
   /** If only minted tokens have polled the group, so that it has no owner: the name that its leases are charged to. */
   readonly chargedTo?: string | undefined;
