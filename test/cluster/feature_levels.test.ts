@@ -54,3 +54,13 @@ test("after an upgrade, an older node can neither restart nor join", async () =>
   await world.until(() => /feature level/.test(output()), "the restart to be rejected");
   match(output(), reason);
 });
+
+test("a topic config that older nodes do not know cannot be set below its feature level", async () => {
+  const world = new OperatorFixture();
+  const { broker } = (await world.bootstrap("n1,n2,n3", { featureLevelMax: 0 }))[1];
+  await world.done(broker.createTopic("orders"));
+  for (const config of [{ "dedup.window.ms": "60000" }, { "retention.unfinished.enable": "true" }]) {
+    await rejects(world.done(broker.createTopic("other", { config })), /needs feature level 1/);
+    await rejects(world.done(broker.alterTopic("orders", { config })), /needs feature level 1/);
+  }
+});

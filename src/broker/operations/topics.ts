@@ -251,7 +251,9 @@ function authorizeChange(caller: Caller, [name, change]: readonly [string, Topic
 async function createTopic(node: BrokerNode, name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
   node.assertRunning();
   assertNotInternal(name);
-  if (options.config?.[DEDUP_WINDOW] !== undefined) await node.requireFeature("deduplication", `set ${DEDUP_WINDOW}`);
+  for (const [key, feature] of NEWER_CONFIGS) {
+    if (options.config?.[key] !== undefined) await node.requireFeature(feature, `set ${key}`);
+  }
   if (exceedsOldLimit(options.config)) await node.requireFeature("largeMessageLimit", RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.createTopic, [name, options]));
   return await changedTopic(node, name, true);
@@ -261,13 +263,16 @@ async function alterTopic(node: BrokerNode, name: string, change: TopicChange): 
   node.assertRunning();
   // The partition count of an internal topic is fixed: changing it would map group ids to different coordinators.
   if (change.partitions !== undefined) assertNotInternal(name);
-  if (change.config?.[DEDUP_WINDOW]) await node.requireFeature("deduplication", `set ${DEDUP_WINDOW}`);
+  for (const [key, feature] of NEWER_CONFIGS) {
+    if (change.config?.[key]) await node.requireFeature(feature, `set ${key}`);
+  }
   if (exceedsOldLimit(change.config)) await node.requireFeature("largeMessageLimit", RAISE_MESSAGE_LIMIT);
   await node.countErrors(node.router.run(TOPIC_RPCS.alterTopic, [name, change]));
   return await changedTopic(node, name, change.partitions !== undefined);
 }
 
-const DEDUP_WINDOW = "dedup.window.ms";
+/** An older node would ignore these configs, and as the controller it would reject every later change of the topic. */
+const NEWER_CONFIGS = [["dedup.window.ms", "deduplication"], ["retention.unfinished.enable", "queueSettings"]] as const;
 const RAISE_MESSAGE_LIMIT = `set max.message.bytes above ${LIMITS.batchBytesMax}`;
 
 /** Version 0.2.0 does not cap max.message.bytes, and could write a batch that storage cannot read back. */
