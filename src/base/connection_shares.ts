@@ -9,7 +9,7 @@ export interface ConnectionSlot {
 
 /**
  * Divides the connections of one listener among principals. A connection leaves the pool of unauthenticated connections
- * only if it fits into its owner's share. Otherwise it keeps working, but is evicted when the pool needs room.
+ * only if it fits into its owner's share. Otherwise it keeps working, but is evicted when the pool is full.
  */
 export class ConnectionShares {
   readonly #share: FairShare;

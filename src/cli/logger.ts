@@ -37,7 +37,7 @@ export function createLogger(terminal: Terminal, clock: Clock, format: "text" | 
     isWriting = false;
   };
   return (level, message, audit) => {
-    // Audit events have extra room, so that a flood of other lines cannot displace them.
+    // Audit events have a higher limit, so that a flood of other lines cannot displace them.
     if (waiting.length >= WAITING_LINES_MAX * (audit === undefined ? 1 : 4)) {
       lost += 1;
       return;

@@ -34,9 +34,9 @@ export function shareOwnerOf(principal: Principal): Owner {
 }
 
 /**
- * Returns the owner of a principal's private state, such as deduplication ids. Unlike `userOf`, it tells the subjects of
- * a signing key apart. It stays the same when a token or key is replaced by one with the same name. The result is stored,
- * so its format must not change. Names cannot contain a line feed, so two owners never collide.
+ * Returns the owner of a principal's private state, such as deduplication ids. Unlike `userOf`, it distinguishes the
+ * subjects of a signing key. It stays the same when a token or key is replaced by one with the same name. The
+ * result is stored, so its format must not change. Names cannot contain a line feed, so two owners never collide.
  */
 export function ownerOf(principal: Principal): string {
   return principal.kind === "minted" ? `${principal.name}\n${principal.subject}` : userOf(principal);

@@ -67,7 +67,7 @@ const oidcClaims = z.lazy(() =>
   z.object({ exp: numericDate(), nbf: numericDate().optional(), aud: z.union([z.string(), z.array(z.string())]) })
 );
 
-/** Tells a JWT from a stored token, which contains no dot. */
+/** Distinguishes a JWT from a stored token, which contains no dot. */
 export function isJwt(token: string): boolean {
   return token.includes(".");
 }

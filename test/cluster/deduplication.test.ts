@@ -74,7 +74,7 @@ test("at feature level 0, ids are rejected while a node runs an older version, a
   deepEqual(await world.read(nodes[1], "orders"), ["a"]);
 });
 
-test("an upgraded leader of __idempotency_keys hands it over to a node of the older version", async (context) => {
+test("an upgraded leader of __idempotency_keys transfers leadership to an older node", async (context) => {
   type Mutable<Entry> = { -readonly [Name in keyof Entry]: Entry[Name] };
   const probe: Mutable<typeof DEDUP_RPCS.probe> = DEDUP_RPCS.probe;
   const produce: Mutable<typeof DEDUP_RPCS.produceAtLevel0> = DEDUP_RPCS.produceAtLevel0;

@@ -43,7 +43,7 @@ test("AuditLog samples a flood, reports what it omitted, and still logs other cl
   equal(audit.count("kafka", "authentication_failed"), 2_002);
 });
 
-test("PasswordThrottle limits one user from one network, and nobody else", () => {
+test("PasswordThrottle limits one user from one network, and no other client", () => {
   const clock = new ManualClock();
   const throttle = new PasswordThrottle(clock);
   const [attacker, sameHost] = [networkOf("[2001:db8::1]:5"), networkOf("[2001:db8::2]:5")];

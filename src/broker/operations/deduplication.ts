@@ -57,7 +57,7 @@ export const DEDUP_RPCS = {
       _key: string,
       _records: readonly ProducerRecord[],
       _options: ProduceOptions,
-    ): Promise<IdempotentResult> => Promise.reject(handOverToOlderNode(node)),
+    ): Promise<IdempotentResult> => Promise.reject(transferToOlderNode(node)),
     route: "explicit",
     rpcName: "produceOnce",
     idempotent: true,
@@ -199,12 +199,12 @@ async function produceAtLevel0(
 }
 
 /** Returns the error for the request. After `not_leader`, the calling node retries it on the new leader. */
-function handOverToOlderNode({ id, topics, dedupSupport }: BrokerNode): SentinelError {
+function transferToOlderNode({ id, topics, dedupSupport }: BrokerNode): SentinelError {
   const replica = topics.get(IDEMPOTENCY_TOPIC)?.replicas[0];
   const older = dedupSupport?.olderNodes.find((other) => replica?.members?.voters.some(({ node }) => node === other));
   if (older !== undefined) replica!.transferLeadershipTo(older);
   return older !== undefined || replica?.isLeader === false
-    ? new SentinelError("not_leader", `Node ${id} hands ${IDEMPOTENCY_TOPIC} over to a node of the older version`)
+    ? new SentinelError("not_leader", `Node ${id} is transferring ${IDEMPOTENCY_TOPIC} to an older node`)
     : upgradeInProgress(`no node of the older version can lead ${IDEMPOTENCY_TOPIC}`);
 }
 

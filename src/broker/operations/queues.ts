@@ -165,7 +165,7 @@ export const QUEUE_RPCS = {
   /** The RPC of feature level 0. A node of that level would treat a release as an acknowledgment. */
   changeV0: internalOperation({ handle: changeLocally, route: "explicit", rpcName: "changeLeases", idempotent: true }),
 
-  /** Only nodes of feature level 0 call this, so it tells their clients to finish the upgrade. */
+  /** Only nodes of feature level 0 call this, so it fails with an error that asks for the upgrade. */
   redriveV0: internalOperation({
     handle: (node: BrokerNode, groupId: string, topic: string) => redrive(node, groupId, { topic }),
     route: "explicit",

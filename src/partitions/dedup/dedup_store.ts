@@ -76,7 +76,7 @@ export class DedupStore {
 
   /**
    * Returns the newest entry for this id and position, whether or not it has expired. For an unknown id, the store's
-   * Bloom filters almost always answer synchronously, without a disk read.
+   * Bloom filters almost always rule it out synchronously, without a disk read.
    */
   find(id: Uint8Array, position: number, buckets = this.#buckets): MaybePromise<DedupEntry | null> {
     const kind = hasRetryWindow(id) ? 1 : 0;

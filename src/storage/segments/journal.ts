@@ -3,7 +3,7 @@
  * durable. Segments are written as without it, and are the only files that are read while the broker runs.
  *
  * - **Append.** After a small write to its segment, a log adds an entry with the same bytes, and waits for the journal
- *   instead of syncing the segment. A write that is large, or finds no room, *bypasses* the journal, and the segment is
+ *   instead of syncing the segment. A write that is large, or does not fit, *bypasses* the journal, and the segment is
  *   synced (`journaled_writes.ts`).
  * - **Checkpoint.** In the background, the journal asks one log at a time to sync its segment and advance its recovery
  *   point. Space is reused once no log needs it. That never waits for a commit.

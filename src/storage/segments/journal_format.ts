@@ -3,12 +3,12 @@
  *
  * `journal` is a ring. An *address* counts the bytes written since the ring was created, and address `a` is stored at
  * position `a % ringBytes`. The ring holds *groups*. A group is the unit of one write and one sync, and starts at a
- * 4 KiB block, so that a torn write cannot damage an earlier group. Layout of a group (big-endian):
+ * 4 KiB block, so that a torn write cannot corrupt an earlier group. Layout of a group (big-endian):
  *
  *   0  crc u32        CRC-32C over bytes 4 … `length`, seeded with the ring's random salt, which clients do not know,
  *                     so that a record cannot imitate a group
  *   4  length u32     including this header
- *   8  address i64    tells the group from one of an earlier lap
+ *   8  address i64    distinguishes the group from one of an earlier lap
  *  16  entries
  *
  * Each write ends with an *end marker*: a group without entries, which the next group overwrites. Without it, a corrupt
@@ -121,7 +121,7 @@ export function entryBytesOf(prefix: Uint8Array, batchBytes: number): number {
   return prefix.length + ENTRY_FIELDS_BYTES + batchBytes;
 }
 
-/** Writes an entry at `at`. `into` must have room for it, and `view` must cover the same memory. */
+/** Writes an entry at `at`. `into` must be large enough, and `view` must cover the same memory. */
 export function writeEntry(
   { into, view, at }: { readonly into: Uint8Array; readonly view: DataView; readonly at: number },
   prefix: Uint8Array,

@@ -94,7 +94,7 @@ export class JournalRing {
     return (this.#head - address) / this.#checkpoint.ringBytes;
   }
 
-  /** Copies a write into the next group and returns that group. Returns null if there is no room. */
+  /** Copies a write into the next group and returns that group. Returns null if it does not fit. */
   add(prefix: Uint8Array, place: WritePlace, slices: readonly Uint8Array[], batchBytes: number): JournalGroup | null {
     const buffer = this.#filling;
     const { tail, ringBytes } = this.#checkpoint;

@@ -98,7 +98,7 @@ test("a dedupId applies for as long as its record is pending, and an idempotency
   equal(await pending(api), 4);
 });
 
-test("only its owner or a principal with Delete can cancel a scheduled record, and nobody can read __scheduled", async () => {
+test("only its owner or a principal with Delete can cancel a scheduled record, and no client can read __scheduled", async () => {
   const { world, node, api, schedule } = await startStandalone();
   const [alice, bob] = [userOf(node, "alice", "write"), userOf(node, "bob", "write", "read")];
   const [a, b, c] = (await schedule(alice, ["a", "b", "c"].map((value) => delayed(value, 1_000)))).map(({ offset }) =>
