@@ -34,6 +34,12 @@ test("functions in src/ and adapters/ stay within the line limit", async () => {
   equal(checkSizes(sizes, FUNCTION_LINES_MAX, LONG_FUNCTIONS).join("\n"), "");
 });
 
+test("the HTTP client uses no built-in that Node.js 20 lacks", async () => {
+  const newer = /\b(Promise\.(withResolvers|try)|(Map|Object)\.groupBy|Array\.fromAsync|Iterator\.from)\b/;
+  const files = await readSourceFiles("src/client/http");
+  deepEqual(files.filter(({ text }) => newer.test(text)).map(({ path }) => path), []);
+});
+
 test("source files follow the naming and formatting conventions", async () => {
   const folders = ["src", "adapters", "test", "bench", "tools", "dashboard"];
   const files = (await Promise.all(folders.map((folder) => readSourceFiles(folder, [".ts", ".tsx", ".mjs"])))).flat();

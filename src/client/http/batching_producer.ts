@@ -28,7 +28,9 @@ export class BatchingProducer implements Producer {
   #waiting: PendingRecord[] = [];
   #heldBytes = 0;
   #sending: Promise<void> | null = null;
-  #capacity = Promise.withResolvers<void>();
+  /** Pending while the buffer is full. */
+  #capacity = Promise.resolve();
+  #resolveCapacity = (): void => {};
   /**
    * Resolved `ready` promises that no `send` has used yet. Concurrent senders resume together and the first may fill the
    * buffer, so each permit admits one record even then.
@@ -43,11 +45,10 @@ export class BatchingProducer implements Producer {
     this.#topic = topic;
     this.#options = options;
     this.#bufferBytes = options.bufferBytes ?? BUFFER_BYTES;
-    this.#capacity.resolve();
   }
 
   get ready(): Promise<void> {
-    return this.#capacity.promise.then(() => void (this.#permits += 1));
+    return this.#capacity.then(() => void (this.#permits += 1));
   }
 
   /** With a `schedule`, the result has the scheduled record's id and due time instead of a position. */
@@ -115,8 +116,8 @@ export class BatchingProducer implements Producer {
     const wasFull = this.#heldBytes >= this.#bufferBytes;
     this.#heldBytes += bytes;
     const isFull = this.#heldBytes >= this.#bufferBytes;
-    if (isFull && !wasFull) this.#capacity = Promise.withResolvers();
-    if (wasFull && !isFull) this.#capacity.resolve();
+    if (isFull && !wasFull) this.#capacity = new Promise((resolve) => this.#resolveCapacity = resolve);
+    if (wasFull && !isFull) this.#resolveCapacity();
   }
 
   async #sendAll(): Promise<void> {
