@@ -411,6 +411,7 @@ export interface Queue<Data = unknown> {
   work(handler: JobHandler<Data>, options?: WorkOptions<Data>): QueueWorker;
   /**
    * Replaces all settings of the group, so omitted ones return to their defaults. A queue works without this call.
+   * Fails with `invalid_parameter` if the group also consumes other topics, unless `topics` lists those to keep.
    *
    * @example
    * ```ts

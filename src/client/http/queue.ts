@@ -28,6 +28,7 @@ const NOT_PENDING = ["unknown_scheduled_record", "already_published", "unknown_t
 /** `depth` and the other fields are absent unless the group is a queue. */
 interface GroupDocument extends Pick<QueueDepth, "expired" | "oldestReadyMs" | "paused" | "problem"> {
   readonly depth?: Pick<QueueDepth, "ready" | "inFlight" | "delayed" | "dead">;
+  readonly topics?: readonly { readonly topic: string }[];
 }
 
 export class JobQueue<Data> implements Queue<Data> {
@@ -66,6 +67,7 @@ export class JobQueue<Data> implements Queue<Data> {
 
   async configure(settings: QueueSettings, { signal }: CallOptions = {}): Promise<void> {
     const body = JSON.parse(settingsJson("queue settings", { topics: [this.topic], ...settings }));
+    if (settings?.topics === undefined) await this.#checkIsOnlyTopic(signal);
     await this.#send("PUT", "", body, signal);
   }
 
@@ -127,6 +129,17 @@ export class JobQueue<Data> implements Queue<Data> {
 
   async resume({ signal }: CallOptions = {}): Promise<void> {
     await this.#send("POST", "/resume", {}, signal).catch(ifUnused);
+  }
+
+  /** The settings belong to the group, so storing them for this topic alone would stop the delivery of its others. */
+  async #checkIsOnlyTopic(signal: AbortSignal | undefined): Promise<void> {
+    const group = await this.#transport.json<GroupDocument>({ path: this.#groupPath, signal }).catch(ifUnused);
+    const other = group?.topics?.find(({ topic }) => topic !== this.topic);
+    if (other === undefined) return;
+    throw new ClientError(
+      "invalid_parameter",
+      `Group ${this.group} also consumes ${other.topic}. List all topics to keep in \`topics\`, or use another group`,
+    );
   }
 
   async #settleDeadLetters(action: string, range: DeadLetterRange): Promise<number> {

@@ -90,6 +90,18 @@ test("dead letters can be listed, purged and redriven", async () => {
   assert.deepEqual([again, await collect(queue.deadLetters())], [[[1, 1], [2, 1]], []]);
 });
 
+test("configure does not remove a group's other topics unless it lists the topics", async () => {
+  const { log } = testClient(broker.http);
+  const [orders, refunds] = [log.queue(newTopic(), { group: "billing" }), log.queue(newTopic(), { group: "billing" })];
+  await orders.configure({});
+  await orders.enqueue(1);
+  await assert.rejects(refunds.configure({}), { code: "invalid_parameter", message: /also consumes jobs-/ });
+  await refunds.configure({ topics: [orders.topic, refunds.topic] });
+  assert.equal((await orders.depth()).ready, 1);
+  await refunds.configure({ topics: [refunds.topic] });
+  await refunds.configure({});
+});
+
 test("pause stops delivery until resume", async () => {
   const queue = testClient(broker.http).log.queue(newTopic());
   await queue.enqueue(1);
