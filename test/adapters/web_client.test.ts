@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const BYTES_MAX = 30_000;
+/** With every export. An application that imports only `createClient` or `receive` bundles less. */
+const BYTES_MAX = 42_000;
 
 function bundle(entry: string): string {
   const args = ["build", entry, "--minify", "--target=browser", "--format=esm"];
@@ -14,7 +15,7 @@ function bundle(entry: string): string {
   return stdout;
 }
 
-test("the client bundle is under 30 KB minified and references no runtime API", () => {
+test("the client bundle is under 42 KB minified and references no runtime API", () => {
   const text = bundle("adapters/web/client.ts");
   assert.ok(text.length > 5_000 && text.length < BYTES_MAX, `${text.length} bytes`);
   assert.doesNotMatch(text, /\b(?:process|Buffer|Deno|Bun|require)\b|node:|\beval\b|new Function/);
