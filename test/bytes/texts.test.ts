@@ -12,6 +12,7 @@ import {
   writeUtf8,
 } from "../../src/bytes/utf8.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { deepTest } from "../test_size.ts";
 
 const FATAL = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -121,7 +122,7 @@ test("encodeUtf8() rejects lone surrogates", () => {
   assert.equal(encodeUtf8("\udc00a"), null);
 });
 
-test("isValidUtf8() and decodeUtf8() agree with the runtime's strict decoder", () => {
+deepTest("isValidUtf8() and decodeUtf8() agree with the runtime's strict decoder", () => {
   const random = new SeededRandom(7);
   const edges = [
     0x00,

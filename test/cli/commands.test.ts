@@ -6,6 +6,7 @@ import { readRecords } from "../../src/records/read_records.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import { FakeBroker } from "../protocols/fake_broker.ts";
 import { cli, openBroker } from "./cli_run.ts";
+import { deepTest } from "../test_size.ts";
 
 const RULE = "-".repeat(60);
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -165,7 +166,7 @@ test("produce splits stdin at LF across chunks, and keeps CR and an unterminated
   await close();
 });
 
-test("produce preserves the order of 100,000 lines and batches them into requests", async () => {
+deepTest("produce preserves the order of 100,000 lines and batches them into requests", async () => {
   const { run, broker, close } = await openBroker();
   const lines = Array.from({ length: 100_000 }, (_, index) => `line ${index} ${"x".repeat(index % 50)}`);
   const input = bytes(lines.join("\n") + "\n");

@@ -8,6 +8,7 @@ import { readRecords } from "../../src/records/read_records.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { openBroker } from "./cli_run.ts";
+import { deepTest } from "../test_size.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
 
@@ -64,7 +65,7 @@ test("isoTime() formats Unix milliseconds as ISO 8601", () => {
   equal(isoTime(1_738_310_709_123), "2025-01-31T08:05:09.123Z");
 });
 
-test("demo sends valid JSON, ten rows, over one connection", async () => {
+deepTest("demo sends valid JSON, ten rows, over one connection", async () => {
   const { run, broker, close } = await openBroker();
   const { code, out, errors } = await run(["demo", "-data", SAMPLE_DATA]);
   deepEqual([code, errors], [0, ""]);

@@ -12,6 +12,7 @@ import { certificatePath, certificateText } from "../certificates/certificates.t
 import { IS_CLUSTER, startAnyNode } from "../server/any_node.ts";
 import { cli, platform } from "./cli_run.ts";
 import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
+import { deepTest } from "../test_size.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
 const parts = serverCommands(memoryDisk, startAnyNode);
@@ -291,7 +292,7 @@ test("serve applies --auto-create false and --partitions", async () => {
   await wide.stop();
 });
 
-test("demo produces to a real broker", async () => {
+deepTest("demo produces to a real broker", async () => {
   const { run, stop } = await start(["-memory"]);
   equal((await run(["demo", "-data", SAMPLE_DATA, "-topic", "bus"])).code, 0);
   const { out } = await run(["consume", "-topic", "bus", "-raw"]);

@@ -8,6 +8,7 @@ import { runCli } from "../../src/cli/main.ts";
 import { until } from "../coordinator/group/lease/queue_fixture.ts";
 import { cli, noParts } from "./cli_run.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
+import { deepTest } from "../test_size.ts";
 
 async function open() {
   const platform = currentPlatform({ memory: true });
@@ -190,7 +191,7 @@ test("consume --group does not commit records written to a closed pipe", async (
   assert.equal((await run("consume", "-topic", "t", "-group", "g", "-raw")).out, "m\nm\nm\n");
 });
 
-test("consume --follow reads added partitions from the beginning, with and without a group", async () => {
+deepTest("consume --follow reads added partitions from the beginning, with and without a group", async () => {
   await using opened = await open();
   const { broker, run } = opened;
   await run("topics", "create", "t", "-partitions", "1");
@@ -211,7 +212,7 @@ test("consume --follow reads added partitions from the beginning, with and witho
   }
 });
 
-test("consume --group shares partitions between two members and rebalances when one leaves", async () => {
+deepTest("consume --group shares partitions between two members and rebalances when one leaves", async () => {
   await using opened = await open();
   const { run } = opened;
   await run("topics", "create", "t", "-partitions", "2");

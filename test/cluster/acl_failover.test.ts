@@ -21,7 +21,7 @@ import {
   USERS,
 } from "../security/acl_model.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
 const STEPS = bySize(12, 40);
@@ -67,7 +67,7 @@ const entityOf = ({ user, clientId }: Quota | QuotaChange): string => JSON.strin
 const formatQuotas = (quotas: readonly Quota[]): readonly string[] =>
   quotas.map((quota) => `${entityOf(quota)} ${JSON.stringify(Object.entries(quota.limits).toSorted())}`).toSorted();
 
-test("ACLs and quotas converge on every node after random creates, deletes, restarts and failovers", async () => {
+deepTest("ACLs and quotas converge on every node after random creates, deletes, restarts and failovers", async () => {
   for (let seed = 1; seed <= bySize(1, 8, 80); seed += 1) {
     const random = new SeededRandom(seed);
     await using cluster = await TestCluster.start(3, { secretFile: "secret" });

@@ -7,6 +7,7 @@ import { Progress } from "../../src/raft/progress.ts";
 import { SegmentStorage } from "../../src/storage/segments/segment_storage.ts";
 import { overrideLimits } from "../override_limits.ts";
 import { OperatorFixture } from "./operator_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 test("a leader builds no snapshots for an unreachable follower", async () => {
   const world = new OperatorFixture();
@@ -49,7 +50,7 @@ test("Progress backs off between snapshots until the follower has installed one"
   ok(follower.tryBeginSnapshot(20, 15_000));
 });
 
-test("a leader reads each batch once for a follower that is behind in many partitions", async () => {
+deepTest("a leader reads each batch once for a follower that is behind in many partitions", async () => {
   using _ = overrideLimits({ peerUnsentBytesMax: 30_000, tailCacheBytesMax: 1, tailCacheUnsentBytesMax: 1 });
   const partitions = 30;
   const world = new OperatorFixture();

@@ -143,7 +143,7 @@ deepTest("a corrupt LSM store whose topics were deleted is replaced for the next
   assert.deepEqual(await quarantined(cluster.diskOf(node)), ["tree.0-stray"]);
 });
 
-test("a corrupt metadata log is quarantined and rebuilt from the controller", async () => {
+deepTest("a corrupt metadata log is quarantined and rebuilt from the controller", async () => {
   await using cluster = await TestCluster.start(3, ONE_INTERNAL_PARTITION);
   await cluster.createTopic("orders");
   await send(cluster, "first");

@@ -38,7 +38,7 @@ test("cluster: a new topic appears on all nodes, and only its leader serves prod
   }
 });
 
-test("cluster: acknowledged records survive a power loss of the leader", async () => {
+deepTest("cluster: acknowledged records survive a power loss of the leader", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   const sent: string[] = [];
@@ -58,23 +58,26 @@ test("cluster: acknowledged records survive a power loss of the leader", async (
   }
 });
 
-test("cluster: a node that missed a topic's deletion and recreation keeps no records of the old topic", async () => {
-  await using cluster = await TestCluster.start();
-  await cluster.controller.createTopic("orders");
-  await produceAnywhere(cluster, "orders", "old");
-  const downNode = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
-  await cluster.until(() => cluster.broker(downNode).partitionCount("orders") === 1);
-  await cluster.stopNode(downNode);
-  await cluster.controller.deleteTopic("orders");
-  await cluster.controller.createTopic("orders", { partitions: 2 });
-  await produceAnywhere(cluster, "orders", "new");
-  const restarted = await cluster.startNode(downNode);
-  await cluster.until(() => restarted.partitionCount("orders") === 2);
-  const leader = await produceAnywhere(cluster, "orders", "newer");
-  assert.deepEqual(await values(leader, "orders"), ["new", "newer"]);
-});
+deepTest(
+  "cluster: a node that missed a topic's deletion and recreation keeps no records of the old topic",
+  async () => {
+    await using cluster = await TestCluster.start();
+    await cluster.controller.createTopic("orders");
+    await produceAnywhere(cluster, "orders", "old");
+    const downNode = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+    await cluster.until(() => cluster.broker(downNode).partitionCount("orders") === 1);
+    await cluster.stopNode(downNode);
+    await cluster.controller.deleteTopic("orders");
+    await cluster.controller.createTopic("orders", { partitions: 2 });
+    await produceAnywhere(cluster, "orders", "new");
+    const restarted = await cluster.startNode(downNode);
+    await cluster.until(() => restarted.partitionCount("orders") === 2);
+    const leader = await produceAnywhere(cluster, "orders", "newer");
+    assert.deepEqual(await values(leader, "orders"), ["new", "newer"]);
+  },
+);
 
-test("cluster: a killed node that replays stale metadata keeps its replica of a recreated topic", async () => {
+deepTest("cluster: a killed node that replays stale metadata keeps its replica of a recreated topic", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   const killed = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;

@@ -7,6 +7,7 @@ import type { Json } from "../http/test_app.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 import { httpApi } from "./http_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 const RECORDS = "/v1/topics/orders/records";
 
@@ -36,7 +37,7 @@ test("forwarding: a topic created through one node can be produced to and read t
   }
 });
 
-test("forwarding: a produce request auto-creates its topic through any node", async () => {
+deepTest("forwarding: a produce request auto-creates its topic through any node", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   for (const [at, broker] of cluster.brokers.entries()) {
     await httpApi(broker).json("POST", `/v1/topics/made-${at}/records`, { value: "first" });
@@ -143,7 +144,7 @@ test("forwarding: a lease request waiting on one node returns records produced o
   for (const { leases } of await Promise.all(waiting)) deepEqual(valuesIn(leases[0]), ["now"]);
 });
 
-test("forwarding: topics can be altered and deleted through any node", async () => {
+deepTest("forwarding: topics can be altered and deleted through any node", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   const [one, two, three] = cluster.brokers as [Broker, Broker, Broker];
   await one.createTopic("orders");

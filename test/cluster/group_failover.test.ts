@@ -42,42 +42,45 @@ class Clients implements MembersEnvironment {
   }
 }
 
-test("consumer group keeps its offsets and one owner per partition across leadership transfers and power losses", async () => {
-  await using cluster = await TestCluster.start(3, SETTINGS);
-  await cluster.controller.createTopic(GROUP_TOPIC);
-  await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount(OFFSETS_TOPIC) === 1));
-  const clients = new Clients(cluster);
-  const members = new FailoverMembers(clients, SESSION_MS);
-  const { seen } = members;
-  const running = Promise.all(["a", "b", "c"].map((name) => members.run(name)));
-  // Null until all nodes agree on the coordinator.
-  const coordinator = (): NodeId | null => {
-    const [node, ...others] = cluster.brokers.map(({ groups }) => groups.coordinatorOf(GROUP));
-    return others.every((other) => other === node) ? node! : null;
-  };
-  // A leadership transfer can be so fast that no member notices it.
-  for (let failover = 0; failover < FAILOVERS || seen.moved === 0; failover += 1) {
-    const { generations, commits } = { ...seen };
-    const hasWorked = (): boolean => seen.generations > generations + 2 && seen.commits > commits + 10;
-    await Promise.race([running, cluster.until(() => hasWorked() && coordinator() !== null)]);
-    const node = coordinator()!;
-    if (clients.random.below(3) > 0) await cluster.broker(node).transferLeadership(HANG_MS_MAX);
-    else {
-      await cluster.crashNode(node, "lost", clients.random);
-      await cluster.startNode(node);
+deepTest(
+  "consumer group keeps its offsets and one owner per partition across leadership transfers and power losses",
+  async () => {
+    await using cluster = await TestCluster.start(3, SETTINGS);
+    await cluster.controller.createTopic(GROUP_TOPIC);
+    await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount(OFFSETS_TOPIC) === 1));
+    const clients = new Clients(cluster);
+    const members = new FailoverMembers(clients, SESSION_MS);
+    const { seen } = members;
+    const running = Promise.all(["a", "b", "c"].map((name) => members.run(name)));
+    // Null until all nodes agree on the coordinator.
+    const coordinator = (): NodeId | null => {
+      const [node, ...others] = cluster.brokers.map(({ groups }) => groups.coordinatorOf(GROUP));
+      return others.every((other) => other === node) ? node! : null;
+    };
+    // A leadership transfer can be so fast that no member notices it.
+    for (let failover = 0; failover < FAILOVERS || seen.moved === 0; failover += 1) {
+      const { generations, commits } = { ...seen };
+      const hasWorked = (): boolean => seen.generations > generations + 2 && seen.commits > commits + 10;
+      await Promise.race([running, cluster.until(() => hasWorked() && coordinator() !== null)]);
+      const node = coordinator()!;
+      if (clients.random.below(3) > 0) await cluster.broker(node).transferLeadership(HANG_MS_MAX);
+      else {
+        await cluster.crashNode(node, "lost", clients.random);
+        await cluster.startNode(node);
+      }
     }
-  }
-  clients.isOver = true;
-  await running;
-  for (let partition = 0; partition < GROUP_PARTITIONS; partition += 1) {
-    let shown: number | null = null;
-    while (shown === null) {
-      shown = await members.fetchCommitted(partition);
-      await nextTick();
+    clients.isOver = true;
+    await running;
+    for (let partition = 0; partition < GROUP_PARTITIONS; partition += 1) {
+      let shown: number | null = null;
+      while (shown === null) {
+        shown = await members.fetchCommitted(partition);
+        await nextTick();
+      }
     }
-  }
-  assert.ok(seen.moved > 0);
-});
+    assert.ok(seen.moved > 0);
+  },
+);
 
 deepTest("committed offsets of a deleted topic do not apply to a new topic with the same name", async () => {
   await using cluster = await TestCluster.start(1, SETTINGS);

@@ -10,6 +10,7 @@ import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts
 import { currentPlatform } from "../adapters/current.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { TestCluster } from "./cluster_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 const ALL_TOPICS = {
   topics: null,
@@ -19,7 +20,7 @@ const ALL_TOPICS = {
 };
 const INCLUDES = "The manual partition assignment includes";
 
-test("CreateTopics and CreatePartitions accept a replication factor or a manual assignment", async () => {
+deepTest("CreateTopics and CreatePartitions accept a replication factor or a manual assignment", async () => {
   await using cluster = await TestCluster.start();
   const internal: string[] = [];
   const { clock } = currentPlatform({ memory: true });

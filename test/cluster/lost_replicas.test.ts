@@ -76,7 +76,7 @@ for (const { name, engine, lose } of LOSSES) {
   });
 }
 
-test("replica recovery: a corrupt sole replica stays offline and keeps its files", async () => {
+deepTest("replica recovery: a corrupt sole replica stays offline and keeps its files", async () => {
   await using cluster = await TestCluster.start(3, { storageEngine: "log" });
   await cluster.controller.createTopic("orders", { assignment: [[3]] });
   await produceAnywhere(cluster, "orders", "one");

@@ -5,13 +5,14 @@ import { electLeadersApi } from "../../src/protocols/kafka/wire/messages/elect_l
 import { currentPlatform } from "../adapters/current.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { TestCluster } from "./cluster_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 const ASSIGNMENT = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
 
 const leadersIn = (cluster: TestCluster): (number | null)[] =>
   cluster.brokers[0]!.describeTopic("orders")!.partitions.map(({ leader }) => leader);
 
-test("a restarted node regains the partitions for which it is the preferred leader", async () => {
+deepTest("a restarted node regains the partitions for which it is the preferred leader", async () => {
   await using cluster = await TestCluster.start(3, { preferredLeaderMs: 1 });
   await cluster.controller.createTopic("orders", { assignment: ASSIGNMENT });
   await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount("orders") === 3));

@@ -38,24 +38,27 @@ async function recoverTogether(world: OperatorFixture, disks: Record<string, Fau
   return nodes;
 }
 
-test("two survivors of four keep the partitions that only one of them has, and the longer of two logs", async () => {
-  const world = new OperatorFixture();
-  const nodes = await world.bootstrap(listOf(4));
-  await createTopics(world, nodes[1], { first: [1, 3, 4], second: [2, 3, 4], both: [3, 2, 1], none: [3, 4] });
-  const n1 = world.crash(nodes[1]);
-  await world.pass(1_000);
-  await world.send(nodes[2], "both", "missed");
-  await createTopics(world, nodes[2], { late: [2, 3, 4] });
-  const [n2] = [nodes[2], nodes[3], nodes[4]].map((node) => world.crash(node, "lost"));
-  const [one, two] = await recoverTogether(world, { n1, n2: n2! }) as [OperatedNode, OperatedNode];
-  const expected = { first: ["old"], second: ["old"], both: ["old", "missed"], late: ["old"], none: [] };
-  for (const [topic, values] of Object.entries(expected)) {
-    await world.send(two, topic, "new");
-    assert.deepEqual(await world.read(one, topic), [...values, "new"], topic);
-  }
-  await world.serve("n3", listOf(3));
-  for (const topic of ["first", "second", "both"]) await world.placed(one, topic, "1,2,5");
-});
+deepTest(
+  "two survivors of four keep the partitions that only one of them has, and the longer of two logs",
+  async () => {
+    const world = new OperatorFixture();
+    const nodes = await world.bootstrap(listOf(4));
+    await createTopics(world, nodes[1], { first: [1, 3, 4], second: [2, 3, 4], both: [3, 2, 1], none: [3, 4] });
+    const n1 = world.crash(nodes[1]);
+    await world.pass(1_000);
+    await world.send(nodes[2], "both", "missed");
+    await createTopics(world, nodes[2], { late: [2, 3, 4] });
+    const [n2] = [nodes[2], nodes[3], nodes[4]].map((node) => world.crash(node, "lost"));
+    const [one, two] = await recoverTogether(world, { n1, n2: n2! }) as [OperatedNode, OperatedNode];
+    const expected = { first: ["old"], second: ["old"], both: ["old", "missed"], late: ["old"], none: [] };
+    for (const [topic, values] of Object.entries(expected)) {
+      await world.send(two, topic, "new");
+      assert.deepEqual(await world.read(one, topic), [...values, "new"], topic);
+    }
+    await world.serve("n3", listOf(3));
+    for (const topic of ["first", "second", "both"]) await world.placed(one, topic, "1,2,5");
+  },
+);
 
 deepTest("seven nodes that lose three recover partitions with two of five replicas left", async () => {
   const world = new OperatorFixture();

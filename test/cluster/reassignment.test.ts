@@ -10,6 +10,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { produce, values } from "../broker/broker_fixture.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { TestCluster } from "./cluster_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 async function leaderOf(cluster: TestCluster, topic: string): Promise<Broker> {
   while (true) {
@@ -44,7 +45,7 @@ async function read(cluster: TestCluster, topic: string): Promise<readonly strin
 const isReassigned = (cluster: TestCluster) => (): boolean =>
   cluster.brokers.every((broker) => broker.placement.moves().length === 0);
 
-test("reassignment under writes keeps all records and deletes the old replicas", async () => {
+deepTest("reassignment under writes keeps all records and deletes the old replicas", async () => {
   await using cluster = await TestCluster.start(4);
   await cluster.controller.createTopic("orders", { assignment: [[1, 2, 3]] });
   const sent: string[] = [];

@@ -8,6 +8,7 @@ import { storedPartitions } from "../../src/storage/lsm_log/partitions.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { openBroker, produce, values } from "../broker/broker_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 const LOG = { storageEngine: "log" } as const;
 const LSM = { config: { "storage.engine": "lsm" } } as const;
@@ -92,7 +93,7 @@ test("LSM topic deletion removes all data, and a recreated topic starts empty", 
   assert.deepEqual(await topicIdsIn(disk), known);
 });
 
-test("LSM startup removes the data of deleted and never committed topics", async () => {
+deepTest("LSM startup removes the data of deleted and never committed topics", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(LOG, disk);
   await broker.createTopic("orders", { partitions: 2, ...LSM });

@@ -13,7 +13,7 @@ import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts"
 
 const PEERS = bySize(50, 2_000, 10_000);
 
-test("binary port survives random bytes, huge lengths and corrupt frames", async () => {
+deepTest("binary port survives random bytes, huge lengths and corrupt frames", async () => {
   await using broker = await startBroker();
   const random = new SeededRandom(4);
   const fetchFrame = joined(encodeFrame(MESSAGE_TYPES.fetch, 1, writePayload({ topic: "t", partition: 0, offset: 0 })));

@@ -12,7 +12,7 @@ import { sentinel } from "./sentinel_command.ts";
 
 const MEMORY = ["--port", "0", "--http-port", "0", "--memory"];
 
-test("serve prefers flags over the environment, the configuration file and defaults, in that order", async () => {
+deepTest("serve prefers flags over the environment, the configuration file and defaults, in that order", async () => {
   await using directory = await createTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   // Each source also sets the values of the sources that override it.

@@ -61,7 +61,7 @@ deepTest(
   },
 );
 
-test("shutdown does not wait for long polls, streams or idle connections", async () => {
+deepTest("shutdown does not wait for long polls, streams or idle connections", async () => {
   await using directory = await createTemporaryDirectory();
   // The deadline exceeds the test timeout, so a shutdown that waits for it fails the test.
   await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "3600000"] });
@@ -114,7 +114,7 @@ for (const second of ["SIGTERM", "SIGINT"] as const) {
   });
 }
 
-test("shutdown of an in-memory broker exits with 0", async () => {
+deepTest("shutdown of an in-memory broker exits with 0", async () => {
   await using broker = await startBroker();
   await fill(broker, "small", 1);
   assert.deepEqual(await broker.stop(), CLEAN);

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { setTimeout as pause } from "node:timers/promises";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { BrokerProcess, startBroker } from "./broker_process.ts";
 import { sentinel } from "./sentinel_command.ts";
 
-test("serve prints its startup lines in order and exits with 0 on SIGTERM", async () => {
+deepTest("serve prints its startup lines in order and exits with 0 on SIGTERM", async () => {
   await using directory = await createTemporaryDirectory();
   const dataPath = `${directory.path}/data`;
   await using broker = await startBroker({ dataPath });
@@ -32,7 +32,7 @@ test("serve prints its startup lines in order and exits with 0 on SIGTERM", asyn
   ]);
 });
 
-test("serve shuts down on SIGINT and reports the recovered segments after a restart", async () => {
+deepTest("serve shuts down on SIGINT and reports the recovered segments after a restart", async () => {
   await using directory = await createTemporaryDirectory();
   {
     await using broker = await startBroker({ dataPath: directory.path });

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { test } from "node:test";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { newTally, RandomRun, type Tally } from "./random_run.ts";
 
 const SEEDS = Number(process.env["SENTINEL_RAFT_SEEDS"] ?? bySize(200, 2_000, 20_000));
@@ -19,7 +19,7 @@ function run(seed: number, tally: Tally): void {
   }
 }
 
-test("RandomRun: no seed violates an invariant, and every group recovers when the faults end", () => {
+deepTest("RandomRun: no seed violates an invariant, and every group recovers when the faults end", () => {
   const tally = newTally();
   if (ONE_SEED !== undefined) return run(Number(ONE_SEED), tally);
   for (let seed = 1; seed <= SEEDS; seed++) run(seed, tally);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findRawValues, hasLoneSurrogate, type ValueLocation } from "../../src/records/raw_json.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { deepTest } from "../test_size.ts";
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 const textsOf = (document: string, place: ValueLocation) =>
@@ -28,7 +29,7 @@ test("findRawValues() extracts values from a list, an envelope, a single record 
   for (const empty of ["[]", " [ ] "]) assert.deepEqual(textsOf(empty, { records: "list", value: "record" }), []);
 });
 
-test("findRawValues() agrees with JSON.parse on any valid JSON", () => {
+deepTest("findRawValues() agrees with JSON.parse on any valid JSON", () => {
   const random = new SeededRandom(51);
   const sample = bytesOf('[{"key":"k\\\\","value":{"a":[1.50,"x\\"y",null],"é":{}}} , {"value":[true,[],"\\u00e9"]}]');
   let compared = 0;

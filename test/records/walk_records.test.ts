@@ -12,6 +12,7 @@ import {
   walkPlainRecord,
 } from "../../src/records/walk_records.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { deepTest } from "../test_size.ts";
 
 const SIZES = [0, 1, 63, 64, 8_191, 8_192];
 
@@ -53,7 +54,7 @@ test("walkPlainRecord() accepts records without headers and agrees with the slow
   assert.ok(accepted > starts.length / 3 && accepted < starts.length, `${accepted}`);
 });
 
-test("walkPlainRecord() accepts nothing that the slow path rejects, and has no effect when it declines", () => {
+deepTest("walkPlainRecord() accepts nothing that the slow path rejects, and has no effect when it declines", () => {
   const random = new SeededRandom(2);
   const { bytes, starts } = manyRecords(random);
   let accepted = 0;

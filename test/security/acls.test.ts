@@ -7,7 +7,7 @@ import { Authenticator } from "../../src/broker/authenticator.ts";
 import type { CallerDispatcher } from "../../src/broker/dispatcher.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
 import { acl, CLIENT_HOST, findAclMismatch, keyOf, OTHER_HOST, randomAcl, randomFilter, USERS } from "./acl_model.ts";
 
@@ -115,7 +115,7 @@ test("createAcls rejects invalid ACLs and enforces aclsPerUserMax", async () => 
   throws(() => open.broker.security.acls({}), { code: "security_disabled" });
 });
 
-test("ACLs match the reference model after random creates, deletes and restarts", async () => {
+deepTest("ACLs match the reference model after random creates, deletes and restarts", async () => {
   for (let seed = 1; seed <= bySize(6, 60, 600); seed += 1) {
     const random = new SeededRandom(seed);
     const expected = new Map<string, Acl>();

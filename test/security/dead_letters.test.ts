@@ -10,6 +10,7 @@ import { authorizerOf } from "../../src/security/identity.ts";
 import { openBroker, produce, values } from "../broker/broker_fixture.ts";
 import { TestCluster } from "../cluster/cluster_fixture.ts";
 import { DEAD, TestQueue } from "../coordinator/group/lease/queue_fixture.ts";
+import { deepTest } from "../test_size.ts";
 
 const SECURED = { secretFile: "secret", onError: () => {} };
 const OWNER = ["alter_configs group g", "read topic orders", `write topic ${DEAD}`, `create topic ${DEAD}`];
@@ -133,7 +134,7 @@ test("moving dead letters counts against the owner's produce quota", async () =>
   await queue.whenDeadLettered(2);
 });
 
-test("the owner's quota applies when another node coordinates the group", async () => {
+deepTest("the owner's quota applies when another node coordinates the group", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   await cluster.createTopic("orders");
   await cluster.until(() => cluster.controller.groups.coordinatorOf("g") !== null);

@@ -16,6 +16,7 @@ import { compressedBatchOf } from "../protocols/kafka/kafka_fixture.ts";
 import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
 import { openHttp, openOrders, sendGrpc, sendHttp, sendNative } from "./sample_requests.ts";
 import { requestContext } from "../http/request_context.ts";
+import { deepTest } from "../test_size.ts";
 
 const platform = currentPlatform({ memory: true });
 const CLIENT_HOST = "10.0.0.1";
@@ -331,7 +332,7 @@ test("quotas survive a restart and a snapshot, and are deleted with their last l
   deepEqual(second.broker.security.quotas(), remaining);
 });
 
-test("alterQuotas enforces quotasMax", async () => {
+deepTest("alterQuotas enforces quotasMax", async () => {
   await using opened = await openBroker();
   const { security } = opened.broker;
   const named = (from: number, count: number): QuotaChange[] =>

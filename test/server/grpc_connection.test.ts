@@ -14,6 +14,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { FakeBroker } from "../protocols/fake_broker.ts";
 import { frame, framed, greeting, headers, requestFields, ServerFrames } from "../protocols/grpc/http2_peer.ts";
 import { FakeConnection, ManualClock, turns } from "./fake_connection.ts";
+import { deepTest } from "../test_size.ts";
 
 const platform = currentPlatform({ memory: true });
 const FOLLOW = [["sentinel-follow", "true"]] as const;
@@ -118,7 +119,7 @@ test("GrpcConnection bounds the memory of a stalled client, stops reading and th
   deepEqual([connection.closed, budget.heldBytes], ["aborted", 0]);
 });
 
-test("GrpcConnection keeps many stalled clients within the shared budget plus a minimum each", async () => {
+deepTest("GrpcConnection keeps many stalled clients within the shared budget plus a minimum each", async () => {
   const budget = new MemoryBudget(new ManualClock(), 4 * 1024 * 1024);
   const value = new Uint8Array(100_000);
   const peers = Array.from({ length: 40 }, () => serve(budget));
@@ -141,7 +142,7 @@ test("GrpcConnection keeps many stalled clients within the shared budget plus a 
   equal(budget.heldBytes, 0);
 });
 
-test("GrpcConnection pings a silent client and closes an idle connection without calls", async () => {
+deepTest("GrpcConnection pings a silent client and closes an idle connection without calls", async () => {
   const { served, broker, begin, responses, clock, done, connection } = serve();
   await broker.createTopic("t");
   begin(1, "Consume", CONSUME, FOLLOW);

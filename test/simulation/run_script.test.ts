@@ -15,15 +15,18 @@ import { shrink } from "./shrink.ts";
 
 const run = (script: Script) => runScript(script, immediateMacrotask, new StrayFailures());
 
-test("runScript produces the same trace for the same seed, and a different trace for another seed (I51)", async () => {
-  const first = await run(scriptOf(2, "mixed"));
-  const again = await run(scriptOf(2, "mixed"));
-  const other = await run(scriptOf(1, "mixed"));
-  assert.equal(first.violation, null);
-  assert.equal(again.traceHash, first.traceHash);
-  assert.equal(again.events, first.events);
-  assert.notEqual(other.traceHash, first.traceHash);
-});
+deepTest(
+  "runScript produces the same trace for the same seed, and a different trace for another seed (I51)",
+  async () => {
+    const first = await run(scriptOf(2, "mixed"));
+    const again = await run(scriptOf(2, "mixed"));
+    const other = await run(scriptOf(1, "mixed"));
+    assert.equal(first.violation, null);
+    assert.equal(again.traceHash, first.traceHash);
+    assert.equal(again.events, first.events);
+    assert.notEqual(other.traceHash, first.traceHash);
+  },
+);
 
 deepTest("runScript leaves earlier decisions unchanged when a decision is skipped", async () => {
   const complete = await run(scriptOf(1, "mixed"));

@@ -8,6 +8,7 @@ import type { FaultyDisk } from "./faulty_disk.ts";
 import { type LogEngine, lsmEngine } from "./log_engines.ts";
 import { batchOf, sequencedBatch, textOf } from "./log_fixture.ts";
 import { ENGINES, LogLifecycle } from "./log_lifecycle.ts";
+import { deepTest } from "../test_size.ts";
 
 const SMALL = { segmentBytes: 300, indexIntervalBytes: 100 };
 const PRODUCER = {
@@ -142,7 +143,7 @@ test("decodeLogSnapshot(): round-trips and rejects any mutation", () => {
   }
 });
 
-test("resetTo() (LSM): drops the old log's tables only after the new offset range is durable", async () => {
+deepTest("resetTo() (LSM): drops the old log's tables only after the new offset range is durable", async () => {
   const lifecycle = await LogLifecycle.create(lsmEngine("written"), { segmentBytes: 1_000_000 });
   for (let seed = 0; seed < 60; seed += 1) {
     lifecycle.append(batchOf(seed, { valueBytes: 1_500 }), 1);

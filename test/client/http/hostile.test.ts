@@ -6,10 +6,11 @@ import { IS_CLUSTER, startTestBroker } from "../../server/any_node.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
 import { type Fault, startHostileProxy } from "./hostile_proxy.ts";
+import { deepTest } from "../../test_size.ts";
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 
-test("produce stores a record exactly once despite lost requests and responses", async () => {
+deepTest("produce stores a record exactly once despite lost requests and responses", async () => {
   await using broker = await startBroker();
   await using proxy = await startHostileProxy(broker.http);
   const retriedCodes: string[] = [];

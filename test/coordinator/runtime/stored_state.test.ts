@@ -178,7 +178,7 @@ test("metadata log rejects a record that no table could apply, and stays writabl
   ]);
 });
 
-test("concurrent CreatePartitions with assignments cannot stop the metadata log", async () => {
+deepTest("concurrent CreatePartitions with assignments cannot stop the metadata log", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   await cluster.createTopic("orders");
   // Both requests were valid when the topic had one partition.

@@ -18,6 +18,7 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";
 import { indexOver, type IndexUnderTest, KEYS, memoryStore } from "./index_fixture.ts";
 import { bytes, FakeReplica, record } from "./fake_replica.ts";
+import { deepTest } from "../../test_size.ts";
 
 const CLOSED = new SentinelError("shutting_down", "The test has finished");
 
@@ -314,7 +315,7 @@ test("PartitionIndex limits the keys per write and can resume in the middle of a
   await second.index.close(CLOSED);
 });
 
-test("PartitionIndex garbage collects the entries of trimmed records after enough writes", async () => {
+deepTest("PartitionIndex garbage collects the entries of trimmed records after enough writes", async () => {
   const replica = new FakeReplica();
   const store = memoryStore();
   const { index, offsetOf } = started(replica, store);

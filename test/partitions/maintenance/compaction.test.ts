@@ -15,6 +15,7 @@ import type { Settings } from "../../../src/base/settings.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";
 import { fetchOne, IN_DIRECTORIES, openBroker, valuesOf } from "../../broker/broker_fixture.ts";
+import { deepTest } from "../../test_size.ts";
 
 const CHECK_MS = 1_000;
 const SETTINGS = {
@@ -188,32 +189,35 @@ test("compaction does not prevent a concurrent topic deletion from removing all 
   assert.equal(broker.counters.compactionFailures, 0);
 });
 
-test("log verify finds no corruption during or after compaction, but reports an unexplained offset gap", async () => {
-  const disk = new FaultyDisk();
-  const clock = new YieldingClock();
-  const opened = await compactedBroker(disk, clock, IN_DIRECTORIES);
-  const { broker } = opened;
-  await broker.createTopic("tables", { config: { ...SETTINGS, "segment.bytes": "400" } });
-  for (let round = 0; round < 30; round++) await put(broker, "tables", `k${round % 4}`, String(round));
-  const images: FaultyDisk[] = [];
-  disk.after = () => void images.push(disk.crash("kill"));
-  await afterCompaction(clock, broker, 1);
-  disk.after = () => {};
-  await broker.close();
-  const corruptions = async (image: FaultyDisk): Promise<string[]> => {
-    const found: string[] = [];
-    await verifyDataDirectory(image, "/data", {
-      onFinding: ({ severity, path, detail }) => {
-        if (severity === "corruption") found.push(`${path}: ${detail}`);
-      },
-    });
-    return found;
-  };
-  assert.ok(images.length > 50);
-  for (const image of [...images, disk]) assert.deepEqual(await corruptions(image), []);
-  const path = "/data/tables-0/00000000000000000000.log";
-  const flipped = disk.bytesOf(path).slice();
-  flipped[7]! ^= 1;
-  disk.put(path, flipped);
-  assert.deepEqual((await corruptions(disk)).length, 1);
-});
+deepTest(
+  "log verify finds no corruption during or after compaction, but reports an unexplained offset gap",
+  async () => {
+    const disk = new FaultyDisk();
+    const clock = new YieldingClock();
+    const opened = await compactedBroker(disk, clock, IN_DIRECTORIES);
+    const { broker } = opened;
+    await broker.createTopic("tables", { config: { ...SETTINGS, "segment.bytes": "400" } });
+    for (let round = 0; round < 30; round++) await put(broker, "tables", `k${round % 4}`, String(round));
+    const images: FaultyDisk[] = [];
+    disk.after = () => void images.push(disk.crash("kill"));
+    await afterCompaction(clock, broker, 1);
+    disk.after = () => {};
+    await broker.close();
+    const corruptions = async (image: FaultyDisk): Promise<string[]> => {
+      const found: string[] = [];
+      await verifyDataDirectory(image, "/data", {
+        onFinding: ({ severity, path, detail }) => {
+          if (severity === "corruption") found.push(`${path}: ${detail}`);
+        },
+      });
+      return found;
+    };
+    assert.ok(images.length > 50);
+    for (const image of [...images, disk]) assert.deepEqual(await corruptions(image), []);
+    const path = "/data/tables-0/00000000000000000000.log";
+    const flipped = disk.bytesOf(path).slice();
+    flipped[7]! ^= 1;
+    disk.put(path, flipped);
+    assert.deepEqual((await corruptions(disk)).length, 1);
+  },
+);

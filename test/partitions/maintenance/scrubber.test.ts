@@ -16,6 +16,7 @@ import {
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { IN_DIRECTORIES, openBroker, produce } from "../../broker/broker_fixture.ts";
+import { deepTest } from "../../test_size.ts";
 
 const DAY_MS = 86_400_000;
 const CHECK_MS = 60_000;
@@ -156,7 +157,7 @@ test("ScrubBudget enforces its rate for reads larger than one second's worth of 
   await assert.rejects(run, (thrown) => thrown instanceof SentinelError && thrown.code === "shutting_down");
 });
 
-test("Scrubber resumes an unfinished pass after a restart and does not repeat a finished one", async () => {
+deepTest("Scrubber resumes an unfinished pass after a restart and does not repeat a finished one", async () => {
   const files = { "a-0": ["1", "2"], "b-0": ["1", "2"], "c-0": ["1"] };
   const first = await Fixture.create(files);
   await passTime(first.clock, 100, 120_000, () => first.read.length === 3);

@@ -199,7 +199,7 @@ test("close() is idempotent, fails later appends with shutting_down, and retains
   assert.deepEqual(await values(reopened.broker, "orders"), ["kept"]);
 });
 
-test("close() makes all acknowledged records survive a power loss, in 60 runs", async () => {
+deepTest("close() makes all acknowledged records survive a power loss, in 60 runs", async () => {
   for (let round = 0; round < 60; round++) {
     const { broker, disk } = await openBroker();
     const produced = await Promise.all(Array.from({ length: 10 }, (_, count) => produce(broker, "orders", `${count}`)));
@@ -272,7 +272,7 @@ deepTest("waitForCapacity() limits the append queue and wakes waiters in FIFO or
   await replica.close(new SentinelError("shutting_down", "Test"));
 });
 
-test("produceRecords() preserves order for a request that arrives just as its topic is auto-created", async () => {
+deepTest("produceRecords() preserves order for a request that arrives just as its topic is auto-created", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   // The memory disk uses only microtasks, so these delays cover every point between the last fsync and the appends.

@@ -7,6 +7,7 @@ import { isSchemaError } from "../../../src/schema/message_schema.ts";
 import { randomStruct } from "../../schema/random_value.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { requestFrame } from "./request_frame.ts";
+import { deepTest } from "../../test_size.ts";
 
 /** Invalid lengths and counts in each encoding: far too large, −1, −2 and zero. Two of them are varints. */
 const BAD_LENGTHS: readonly (readonly number[])[] = [
@@ -36,7 +37,7 @@ function isUuid(text: string): boolean {
   return text.length === 22;
 }
 
-test("readRequest never decodes more data than the request contains, in any version of any API", () => {
+deepTest("readRequest never decodes more data than the request contains, in any version of any API", () => {
   const random = new SeededRandom(1);
   let errors = 0;
   let values = 0;

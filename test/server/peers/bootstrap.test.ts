@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CrashMode } from "../../storage/faulty_disk.ts";
-import { bySize } from "../../test_size.ts";
+import { bySize, deepTest } from "../../test_size.ts";
 import { PeerWorld, type TestNode } from "./peer_world.ts";
 
 const LIST = "n1,n2,n3";
@@ -65,7 +65,7 @@ test("joinCluster() does not bootstrap until all node lists match", async () => 
   clusterOf(nodes);
 });
 
-test("joinCluster() bootstraps exactly one cluster despite a crash at any write", async () => {
+deepTest("joinCluster() bootstraps exactly one cluster despite a crash at any write", async () => {
   const modes: readonly CrashMode[] = bySize(["lost"], ["kill", "lost", "some"]);
   let crashes = 0;
   for (const mode of modes) {

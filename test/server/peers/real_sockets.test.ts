@@ -10,6 +10,7 @@ import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstra
 import { currentPlatform } from "../../adapters/current.ts";
 import { freeClusterPorts } from "../../cluster/free_ports.ts";
 import { bytesOf, RecordingPeer, textOf } from "./recording_peer.ts";
+import { deepTest } from "../../test_size.ts";
 
 /** Returns a platform with an in-memory disk that contains the secret file, if any. */
 async function platformWith(secret: string | null): Promise<Platform> {
@@ -72,14 +73,14 @@ async function speak(secrets: readonly (string | null)[]): Promise<void> {
 
 test("peers on one host connect without a secret", () => speak([null, null]));
 
-test("peers with a shared secret connect over TLS, also during rotation", async () => {
+deepTest("peers with a shared secret connect over TLS, also during rotation", async () => {
   const { random } = currentPlatform();
   const [before, after] = [generateSecret(random), generateSecret(random)];
   await speak([before, before]);
   await speak([`${before}\n${after}`, `${after}\n${before}`]);
 });
 
-test("peers with a different or missing secret cannot connect, and the reason is logged", async () => {
+deepTest("peers with a different or missing secret cannot connect, and the reason is logged", async () => {
   const { random } = currentPlatform();
   const secret = generateSecret(random);
   const cluster = await clusterOf(2);

@@ -17,6 +17,7 @@ import {
   putText,
   valueOf,
 } from "../lsm_fixture.ts";
+import { deepTest } from "../../test_size.ts";
 
 const isStorageError = (pattern: RegExp) => (thrown: unknown): boolean =>
   thrown instanceof SentinelError && thrown.code === "storage_error" && pattern.test(thrown.message);
@@ -143,7 +144,7 @@ test("LsmStore reads back values near and far above the block size, and the keys
   }
 });
 
-test("LsmStore reports a flipped bit in a table with the file name and never returns wrong data", async () => {
+deepTest("LsmStore reports a flipped bit in a table with the file name and never returns wrong data", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   const expected = new Map<string, string>();

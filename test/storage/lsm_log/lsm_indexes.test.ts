@@ -11,6 +11,7 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { batchOf, NOW_MS, readAll, sequencedBatch, SETTINGS, store as storeBatch, textOf } from "../log_fixture.ts";
 import { CountingStore, keysOfKind } from "./counting_store.ts";
 import { locationOf, openLsmLog, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { deepTest } from "../../test_size.ts";
 
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
@@ -31,35 +32,38 @@ async function checkTimes(
   }
 }
 
-test("LSM log timestamp lookups are correct for unordered timestamps and after truncations, trims and restarts", async () => {
-  for (const indexIntervalBytes of [0, 150, 4_096]) {
-    const random = new SeededRandom(7);
-    const store = new CountingStore();
-    const settings = { ...SMALL_SEGMENTS, indexIntervalBytes };
-    let log = await openLsmLog(store, settings, { commits: false });
-    const times = new Map<number, number>();
-    for (let round = 0; round < 8; round++) {
-      for (let count = 0; count < 25; count++) {
-        const timestamp = random.below(4) === 0 ? random.below(5_000) : 100 * round + count;
-        times.set(log.endOffset, timestamp);
-        await storeBatch(log, batchOf(count, { timestamp }));
+deepTest(
+  "LSM log timestamp lookups are correct for unordered timestamps and after truncations, trims and restarts",
+  async () => {
+    for (const indexIntervalBytes of [0, 150, 4_096]) {
+      const random = new SeededRandom(7);
+      const store = new CountingStore();
+      const settings = { ...SMALL_SEGMENTS, indexIntervalBytes };
+      let log = await openLsmLog(store, settings, { commits: false });
+      const times = new Map<number, number>();
+      for (let round = 0; round < 8; round++) {
+        for (let count = 0; count < 25; count++) {
+          const timestamp = random.below(4) === 0 ? random.below(5_000) : 100 * round + count;
+          times.set(log.endOffset, timestamp);
+          await storeBatch(log, batchOf(count, { timestamp }));
+        }
+        await checkTimes(log, times);
+        await checkTimes(log, times, log.startOffset + random.below(10));
+        // The truncated offsets are then reused by batches with different timestamps.
+        if (round % 2 === 0) log.truncateFrom(log.endOffset - random.below(20));
+        if (round % 3 === 2) {
+          const offset = log.startOffset + random.below(30);
+          log.commitTo(offset);
+          await log.trimBefore(offset);
+        }
+        await log.flushToSystem();
+        // Simulate a kill by reopening without closing.
+        log = await openLsmLog(store, settings, { commits: false });
+        await checkTimes(log, times);
       }
-      await checkTimes(log, times);
-      await checkTimes(log, times, log.startOffset + random.below(10));
-      // The truncated offsets are then reused by batches with different timestamps.
-      if (round % 2 === 0) log.truncateFrom(log.endOffset - random.below(20));
-      if (round % 3 === 2) {
-        const offset = log.startOffset + random.below(30);
-        log.commitTo(offset);
-        await log.trimBefore(offset);
-      }
-      await log.flushToSystem();
-      // Simulate a kill by reopening without closing.
-      log = await openLsmLog(store, settings, { commits: false });
-      await checkTimes(log, times);
     }
-  }
-});
+  },
+);
 
 test("LSM log timestamp lookups read few batches, and retention reads none", async () => {
   const store = new CountingStore();

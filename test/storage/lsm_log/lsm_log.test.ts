@@ -12,6 +12,7 @@ import { batchOf, NOW_MS, readAll, SETTINGS, store as storeBatch, textOf } from 
 import { openLsmStore } from "../lsm_fixture.ts";
 import { keysOfKind } from "./counting_store.ts";
 import { locationOf, openLsmLog, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { deepTest } from "../../test_size.ts";
 
 async function createTestLog(store: KeyValueStore, cacheBytes: number): Promise<LogUnderTest> {
   const open = () => openLsmLog(store, SMALL_SEGMENTS, { cacheBytes, commits: false });
@@ -171,34 +172,43 @@ test("LSM log retention deletes entire segments by age or size, oldest first", a
   assert.equal((await readAll(log)).length, 0);
 });
 
-test("LSM log stays contiguous and within its bounds after a crash at any point of truncations and trims", async () => {
-  const random = new SeededRandom(3);
-  const disk = new FaultyDisk();
-  const store = await openLsmStore(disk, { syncMode: "always" });
-  const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
-  const images: { image: FaultyDisk; start: number; end: number }[] = [];
-  let [start, end] = [0, 0];
-  disk.after = () => {
-    for (const mode of ["kill", "lost", "some"] as const) images.push({ image: disk.crash(mode, random), start, end });
-  };
-  for (let round = 0; round < 3; round++) {
-    for (let seed = 0; seed < 6; seed++) {
-      await storeBatch(log, batchOf(10 * round + seed, { records: 2, valueBytes: 300 }), round);
-      end = log.endOffset;
+deepTest(
+  "LSM log stays contiguous and within its bounds after a crash at any point of truncations and trims",
+  async () => {
+    const random = new SeededRandom(3);
+    const disk = new FaultyDisk();
+    const store = await openLsmStore(disk, { syncMode: "always" });
+    const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
+    const images: { image: FaultyDisk; start: number; end: number }[] = [];
+    let [start, end] = [0, 0];
+    disk.after = () => {
+      for (const mode of ["kill", "lost", "some"] as const) {
+        images.push({
+          image: disk.crash(mode, random),
+          start,
+          end,
+        });
+      }
+    };
+    for (let round = 0; round < 3; round++) {
+      for (let seed = 0; seed < 6; seed++) {
+        await storeBatch(log, batchOf(10 * round + seed, { records: 2, valueBytes: 300 }), round);
+        end = log.endOffset;
+      }
+      end -= 4;
+      log.truncateFrom(log.endOffset - 4);
+      log.commitTo(log.startOffset + 3);
+      await log.trimBefore(log.startOffset + 3);
+      start = log.startOffset;
     }
-    end -= 4;
-    log.truncateFrom(log.endOffset - 4);
-    log.commitTo(log.startOffset + 3);
-    await log.trimBefore(log.startOffset + 3);
-    start = log.startOffset;
-  }
-  assert.ok(images.length > 150);
-  for (const { image, start: startMin, end: endMin } of images.filter((_, at) => at % 3 === 0)) {
-    const reopened = await openLsmLog(await openLsmStore(image, { syncMode: "always" }));
-    assert.ok(reopened.startOffset >= startMin && reopened.endOffset >= endMin, `${reopened.endOffset} of ${endMin}`);
-    const found = reopened.endOffset === reopened.startOffset ? [] : await readAll(reopened);
-    assert.equal(found.at(-1)?.endOffset ?? reopened.endOffset, reopened.endOffset);
-    assert.equal(found.reduce((sum, batch) => sum + batch.sizeBytes, 0), reopened.sizeBytes);
-    await storeBatch(reopened, batchOf(99), 9);
-  }
-});
+    assert.ok(images.length > 150);
+    for (const { image, start: startMin, end: endMin } of images.filter((_, at) => at % 3 === 0)) {
+      const reopened = await openLsmLog(await openLsmStore(image, { syncMode: "always" }));
+      assert.ok(reopened.startOffset >= startMin && reopened.endOffset >= endMin, `${reopened.endOffset} of ${endMin}`);
+      const found = reopened.endOffset === reopened.startOffset ? [] : await readAll(reopened);
+      assert.equal(found.at(-1)?.endOffset ?? reopened.endOffset, reopened.endOffset);
+      assert.equal(found.reduce((sum, batch) => sum + batch.sizeBytes, 0), reopened.sizeBytes);
+      await storeBatch(reopened, batchOf(99), 9);
+    }
+  },
+);

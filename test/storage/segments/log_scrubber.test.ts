@@ -9,7 +9,7 @@ import type { LogSettings, PartitionLog } from "../../../src/storage/partition_l
 import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { batchOf, newLog, readAll, segmentPath, SETTINGS, store, textOf } from "../log_fixture.ts";
-import { bySize } from "../../test_size.ts";
+import { bySize, deepTest } from "../../test_size.ts";
 import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "../compaction/compaction_fixture.ts";
 
 /** The race test starts a scrub after every Nth disk operation of a compaction pass. */
@@ -72,7 +72,7 @@ test("LogScrubber: reads intact sealed segments completely and skips the active 
   assert.equal(disk.openFiles, 0);
 });
 
-test("LogScrubber: detects a flipped bit in every byte of a sealed segment that was already verified", async () => {
+deepTest("LogScrubber: detects a flipped bit in every byte of a sealed segment that was already verified", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const expected = textOf(await readAll(log));

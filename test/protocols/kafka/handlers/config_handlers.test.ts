@@ -8,6 +8,7 @@ import { describeConfigsApi } from "../../../../src/protocols/kafka/wire/message
 import { incrementalAlterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/incremental_alter_configs.ts";
 import { listConfigResourcesApi } from "../../../../src/protocols/kafka/wire/messages/list_config_resources.ts";
 import { type AdminSession, openAdminSession } from "./admin_session.ts";
+import { deepTest } from "../../../test_size.ts";
 
 const TOPIC = 2;
 const BROKER = 4;
@@ -171,7 +172,7 @@ test("DescribeConfigs rejects the entire request if a resource type is unknown",
   deepEqual((await session.call(describeConfigsApi, 4, { resources: [] })).results, []);
 });
 
-test("DescribeConfigs returns POLICY_VIOLATION for resources beyond the response limit", async () => {
+deepTest("DescribeConfigs returns POLICY_VIOLATION for resources beyond the response limit", async () => {
   await using session = await openAdminSession();
   const each = session.broker.describeBrokerConfig().length;
   const returned = Math.ceil(LIMITS.describedSettingsMax / each);
