@@ -38,6 +38,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     "updateQueue({ settings, owner })",
     "updateQueue({ settings, owner: leases.queue?.owner ?? owner })",
   ]),
+  mutant("leader elections count as dead letters", "test/coordinator/group/lease/dead_letter_count.test.ts", [
+    `${LEASE}/dead_letter_count.ts`,
+    "to - from - scan.gaps",
+    "to - from",
+  ]),
+  mutant("expired jobs of a new partition are not counted", TESTS, [
+    `${LEASE}/group_leases.ts`,
+    "(this.isConfiguredFor(target.topic) ? 0 : Infinity)",
+    "Infinity",
+  ]),
   ...[
     mutant("queue: a key is unblocked before its dead letter is stored", "cluster-queue", [
       `${LEASE}/dead_letter_mover.ts`,
