@@ -4,7 +4,10 @@ import { parseArgs } from "node:util";
 export interface BenchArguments {
   readonly workloads: readonly string[];
   readonly isSmoke: boolean;
+  readonly isShort: boolean;
   readonly isJson: boolean;
+  /** The path of another Sentinel binary to compare with. */
+  readonly baselinePath: string | null;
   /** The file to which results are appended, one line of JSON each. */
   readonly outPath: string | null;
   /** Merge this file into `bench/results.jsonl` and regenerate the page and charts, without running a workload. */
@@ -24,6 +27,8 @@ export function parseBenchArguments(
       allowPositionals: true,
       options: {
         smoke: { type: "boolean", default: false },
+        short: { type: "boolean", default: false },
+        baseline: { type: "string" },
         json: { type: "boolean", default: false },
         out: { type: "string" },
         table: { type: "string" },
@@ -41,7 +46,9 @@ export function parseBenchArguments(
   return {
     workloads,
     isSmoke: values.smoke === true,
+    isShort: values.short === true,
     isJson: values.json === true,
+    baselinePath: values.baseline ?? null,
     outPath: values.out ?? null,
     tablePath: values.table ?? null,
   };

@@ -1,5 +1,6 @@
 /**
- * `npm run bench -- [WORKLOAD…|all] [--smoke] [--runtime bun|deno] [--json] [--out FILE] [--table FILE]`
+ * `npm run bench -- [WORKLOAD…|all] [--smoke] [--short] [--baseline BINARY] [--runtime bun|deno] [--json] [--out FILE]
+ * [--table FILE]`
  *
  * Without a workload name, lists the workloads. A workload alternates between measuring the broker (or one component)
  * and a baseline, such as a plain file, a bare socket, a parse-only handler or another system. Rely on the ratio,
@@ -8,6 +9,8 @@
  *
  * - `--smoke`: uses tiny sizes to check that the workloads run, and selects all workloads if none is named. A smoke run
  *   fails on errors, never on slowness.
+ * - `--short`: runs fewer and shorter rounds at full size. Only `nats-cluster` and `shutdown` support it.
+ * - `--baseline BINARY`: also compares with another Sentinel binary. The same two workloads support it.
  * - `--json`: prints one line of JSON per measurement, with the fields workload, figure, value, unit, beside (the
  *   baseline's name), besideValue, ratio, runtime and commit.
  * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine and the date.
@@ -39,6 +42,7 @@ const NOT_IN_ALL = [
   "kafka-cluster",
   "nats-cluster",
   "queue",
+  "shutdown",
   "kafka-connections",
   "kafka-codecs",
   "kafka-compact",
@@ -50,7 +54,8 @@ function list(): void {
   for (const { name, summary } of WORKLOADS) console.log(`  ${name.padEnd(18)} ${summary}`);
 }
 
-async function runWorkload(workload: Workload, machine: Machine, isSmoke: boolean): Promise<Measurement[]> {
+async function runWorkload(workload: Workload, machine: Machine, options: BenchArguments): Promise<Measurement[]> {
+  const { isSmoke, isShort, baselinePath } = options;
   await mkdir(`${ROOT}.bench`, { recursive: true });
   const directory = await mkdtemp(`${ROOT}.bench/${workload.name}-`);
   const showsProgress = process.stderr.isTTY === true;
@@ -58,7 +63,7 @@ async function runWorkload(workload: Workload, machine: Machine, isSmoke: boolea
     if (showsProgress) process.stderr.write(`\r\x1b[K${text === "" ? "" : `... ${workload.name} ${text}`}`);
   };
   const platform = await currentPlatform();
-  const context: BenchContext = { platform, runtime: currentRuntime, isSmoke, directory, progress };
+  const context: BenchContext = { platform, runtime: currentRuntime, isSmoke, isShort, baselinePath, directory, progress };
   progress(`on ${machine.runtime}`);
   try {
     return await workload.run(context);
@@ -72,7 +77,7 @@ async function runAll(options: BenchArguments): Promise<void> {
   const machine = describeMachine((await currentPlatform()).runtime);
   const measurements: Measurement[] = [];
   for (const workload of WORKLOADS.filter(({ name }) => options.workloads.includes(name))) {
-    const measured = await runWorkload(workload, machine, options.isSmoke);
+    const measured = await runWorkload(workload, machine, options);
     // Targets are meaningless at smoke size.
     const found = options.isSmoke ? measured.map((figure) => ({ ...figure, target: "" })) : measured;
     measurements.push(...found);
@@ -92,6 +97,11 @@ async function main(): Promise<number> {
   const options = parseBenchArguments(process.argv.slice(2), names, NOT_IN_ALL);
   if ("error" in options) {
     console.error(options.error);
+    return 2;
+  }
+  const unsupported = WORKLOADS.find(({ name, comparesBuilds }) => options.workloads.includes(name) && !comparesBuilds);
+  if (unsupported !== undefined && (options.isShort || options.baselinePath !== null)) {
+    console.error(`Workload ${unsupported.name} does not support --short or --baseline. Run it separately`);
     return 2;
   }
   if (options.tablePath !== null) await updateResultsPage(options.tablePath);

@@ -8,6 +8,10 @@ export interface BenchContext {
   readonly runtime: "bun" | "deno";
   /** Whether to use tiny sizes that only check that the workload runs. */
   readonly isSmoke: boolean;
+  /** Whether to run fewer and shorter rounds of the full-size load. */
+  readonly isShort: boolean;
+  /** The path of another Sentinel binary to compare with, or null. */
+  readonly baselinePath: string | null;
   /** An empty directory for this workload, on the same disk as the project. It is removed afterwards. */
   readonly directory: string;
   /** Reports the progress of a long workload on stderr. */
@@ -19,6 +23,8 @@ export interface Workload {
   readonly name: string;
   /** A one-line description for the list of workloads. */
   readonly summary: string;
+  /** Whether the workload supports `isShort` and `baselinePath`. */
+  readonly comparesBuilds?: boolean;
   run(context: BenchContext): Promise<Measurement[]>;
 }
 

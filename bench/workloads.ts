@@ -29,6 +29,7 @@ import { natsCluster } from "./workloads/nats_cluster.ts";
 import { overloadBurst, overloadReaders } from "./workloads/overload.ts";
 import { queue } from "./workloads/queue.ts";
 import { raftCore } from "./workloads/raft_core.ts";
+import { shutdown } from "./workloads/shutdown.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
 import { keyedHttp, smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
@@ -78,6 +79,7 @@ export const WORKLOADS: readonly Workload[] = [
   kafkaCluster,
   natsCluster,
   queue,
+  shutdown,
   clusterPartitions,
   kafkaConnections,
   kafkaCodecs,

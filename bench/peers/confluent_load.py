@@ -6,6 +6,7 @@ JSON is one of the commands on the left. The result on the right is printed as o
   {"do": "produce", "topic", "bytes", "seconds"}                 {"records", "seconds"}: with acks=all
   {"do": "consume", "topic", "partitions", "records"}            {"records", "bytes", "seconds"}
   {"do": "latency", "topic", "rate", "seconds"}                  {"p50", "p99", "records"}: ms from send to poll
+  {"do": "spread", "topic", "partitions", "rate", "seconds"}     {"p50", "p99", "records"}: ms until acknowledged
 Each command also accepts "client", an object with additional librdkafka settings.
 """
 
@@ -128,7 +129,36 @@ def latency(topic, rate, seconds):
     return {"p50": at(0.5), "p99": at(0.99), "records": len(counted)}
 
 
+def spread(topic, partitions, rate, seconds):
+    """Sends 1 KB records to the partitions in turn, at a fixed rate and with librdkafka's defaults."""
+    total = rate * seconds
+    found, failures = [], []
+    producer = Producer(BASE)
+    producer.list_topics(topic, timeout=WAIT_S_MAX)
+    start = time.monotonic()
+    for sent in range(total):
+        due = start + sent / rate
+        time.sleep(max(0, due - time.monotonic()))
+
+        # Measure from the time at which the record was due, so that a stalled sender does not hide latency.
+        def delivered(error, _, due=due):
+            if error:
+                failures.append(error)
+            found.append((due, time.monotonic() - due))
+
+        producer.produce(topic, b"x" * 1000, partition=sent % partitions, on_delivery=delivered)
+        producer.poll(0)
+    left = producer.flush(WAIT_S_MAX)
+    if left or failures:
+        raise RuntimeError(f"{left} records were not delivered; first error: {failures[:1]}")
+    # Discard the first second, which includes connection setup.
+    counted = sorted(took for due, took in found if due >= start + 1)
+    at = lambda share: counted[int(len(counted) * share)] * 1e3
+    return {"p50": at(0.5), "p99": at(0.99), "records": len(counted)}
+
+
 options = json.loads(sys.argv[2])
 BASE.update(options.pop("client", {}))
-run = {"create": create, "delete": delete, "produce": produce, "consume": consume, "latency": latency}[options.pop("do")]
+commands = {command.__name__: command for command in [create, delete, produce, consume, latency, spread]}
+run = commands[options.pop("do")]
 print(json.dumps(run(**options)))

@@ -35,7 +35,7 @@ export async function startNats(directory: string, count: number, syncsAlways: b
       `server_name: "${port}"`,
       `listen: 127.0.0.1:${port}`,
       `jetstream { store_dir: "${directory}/${port}"${syncsAlways ? ", sync_interval: always" : ""} }`,
-      `cluster { name: bench, listen: 127.0.0.1:${routePort}, routes: [${routes}] }`,
+      count === 1 ? "" : `cluster { name: bench, listen: 127.0.0.1:${routePort}, routes: [${routes}] }`,
     ];
     await writeFile(`${directory}/${port}.conf`, `${lines.join("\n")}\n`);
   }
@@ -60,6 +60,7 @@ export async function createStream({ ports }: NatsCluster, name: string): Promis
 
 /** Returns the client port of the stream's leader. Throws if the stream has no leader. */
 export async function streamLeader({ ports }: NatsCluster, name: string): Promise<number> {
+  if (ports.length === 1) return ports[0]!;
   const leader = (await callApi(ports[0]!, `STREAM.INFO.${name}`, "")).cluster?.leader;
   if (!leader) throw new Error(`Stream ${name} has no leader`);
   return Number(leader);

@@ -7,6 +7,13 @@ import type { BenchContext } from "../workload.ts";
 
 const START_MS_MAX = 60_000;
 
+export interface ClusterOptions {
+  /** A Sentinel binary to run instead of this checkout. */
+  readonly binaryPath?: string | null;
+  /** Additional flags of `sentinel serve`. */
+  readonly flags?: readonly string[];
+}
+
 export class ClusterProcess {
   readonly port: number;
   readonly #command: readonly string[];
@@ -14,12 +21,16 @@ export class ClusterProcess {
   #child: ChildProcess;
   #exited!: Promise<void>;
 
-  constructor(port: number, cluster: string, directory: string) {
+  /** If `cluster` is null, the node runs standalone. */
+  constructor(port: number, cluster: string | null, directory: string, options: ClusterOptions = {}) {
+    const { binaryPath = null, flags = [] } = options;
     this.port = port;
     this.#readyFile = `${directory}/ready-${port}`;
-    const flags = ["--cluster", cluster, "--port", String(port), "--http-port", "0", "--data", `${directory}/${port}`];
-    const ready = ["--ready-file", this.#readyFile];
-    this.#command = commandFor(`adapters/${currentRuntime}/main.ts`, ["serve", ...flags, ...ready]);
+    const args = [
+      ...["serve", "--port", String(port), "--http-port", "0", "--data", `${directory}/${port}`],
+      ...["--ready-file", this.#readyFile, ...(cluster === null ? [] : ["--cluster", cluster]), ...flags],
+    ];
+    this.#command = binaryPath === null ? commandFor(`adapters/${currentRuntime}/main.ts`, args) : [binaryPath, ...args];
     this.#child = this.#spawn();
   }
 
@@ -38,8 +49,13 @@ export class ClusterProcess {
     return existsSync(this.#readyFile);
   }
 
-  async stop(): Promise<void> {
-    this.#child.kill("SIGTERM");
+  /** Null while the node runs, and if a signal ended it. */
+  get exitCode(): number | null {
+    return this.#child.exitCode;
+  }
+
+  async stop(signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Promise<void> {
+    this.#child.kill(signal);
     await this.#exited;
   }
 
@@ -50,11 +66,11 @@ export class ClusterProcess {
   }
 }
 
-/** Starts `count` nodes and waits until all of them are ready. */
-export async function startCluster(context: BenchContext, count: number): Promise<ClusterProcess[]> {
+/** Starts `count` nodes and waits until all of them are ready. A single node runs standalone. */
+export async function startCluster(context: BenchContext, count: number, options?: ClusterOptions): Promise<ClusterProcess[]> {
   const ports = await freeClusterPorts(context.platform.network, count);
-  const cluster = ports.map((port) => `127.0.0.1:${port}`).join(",");
-  const nodes = ports.map((port) => new ClusterProcess(port, cluster, context.directory));
+  const cluster = count === 1 ? null : ports.map((port) => `127.0.0.1:${port}`).join(",");
+  const nodes = ports.map((port) => new ClusterProcess(port, cluster, context.directory, options));
   await waitUntilAllReady(context, nodes);
   return nodes;
 }

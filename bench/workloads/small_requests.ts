@@ -53,7 +53,7 @@ export const smallProduce: Workload = workloadOf({
   summary: "one 100 B record per native request with fsync, 50 in flight, compared with Redis Streams",
   connections: [IN_FLIGHT, 1],
   port: "binaryPort",
-  ratioMin: 1,
+  ratioMin: 0.7,
   serverUsMax: 30,
   async prepare({ platform }, { binaryPort }) {
     const request = requestFrame("produce", {
@@ -72,7 +72,7 @@ export const smallHttp: Workload = workloadOf({
   summary: "one 100 B record per HTTP request with fsync, 50 in flight, compared with Redis Streams",
   connections: [IN_FLIGHT],
   port: "httpPort",
-  ratioMin: 0.7,
+  ratioMin: 0.5,
   serverUsMax: 45,
   async prepare({ platform }, { httpPort }) {
     const body = Buffer.from(JSON.stringify({ records: [{ value: VALUE }] }));

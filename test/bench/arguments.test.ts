@@ -4,7 +4,7 @@ import { parseBenchArguments } from "../../bench/arguments.ts";
 
 const NAMES = ["log-append", "http-produce", "soak"];
 const parse = (...args: string[]) => parseBenchArguments(args, NAMES, ["soak"]);
-const NOTHING = { workloads: [], isSmoke: false, isJson: false, outPath: null, tablePath: null };
+const NOTHING = { workloads: [], isSmoke: false, isShort: false, baselinePath: null, isJson: false, outPath: null, tablePath: null };
 
 test("parseBenchArguments() selects nothing without arguments", () => {
   assert.deepEqual(parse(), NOTHING);
@@ -18,6 +18,7 @@ test("parseBenchArguments() accepts workloads, flags and files in any order", ()
     outPath: "r.jsonl",
   });
   assert.deepEqual(parse("--table=r.jsonl"), { ...NOTHING, tablePath: "r.jsonl" });
+  assert.deepEqual(parse("--short", "--baseline", "old"), { ...NOTHING, isShort: true, baselinePath: "old" });
 });
 
 test("parseBenchArguments() excludes long workloads from all, and selects every workload for a bare --smoke", () => {
