@@ -47,6 +47,7 @@ interface Host {
   readonly handler: Handler;
   readonly options: HttpServerOptions;
   readonly bodyDeadlines: TimeoutQueue;
+  isStopping: boolean;
 }
 
 class BunRequestContext implements RequestContext {
@@ -181,6 +182,9 @@ function closing(response: Response): Response {
 
 async function serveOne(request: Request, server: Bun.Server<undefined>, host: Host): Promise<Response> {
   const { handler, options } = host;
+  // Connections without a request cannot be counted. Bun times them out (see the file header).
+  const isOverLimit = server.pendingRequests > options.connectionsMax;
+  if (host.isStopping || isOverLimit) return closing(new Response(null, { status: 503 }));
   if (isAmbiguous(request)) return closing(new Response(null, { status: 400 }));
   if (options.headerBytesMax < BUN_HEADER_BYTES_MAX && headBytes(request) > options.headerBytesMax) {
     return closing(new Response(null, { status: 431 }));
@@ -188,7 +192,7 @@ async function serveOne(request: Request, server: Bun.Server<undefined>, host: H
   const context = new BunRequestContext(server, request, host);
   const response = await handler(withAbsoluteUrl(request), context);
   const guarded = context.isKeptOpen ? withStallTimeout(response, server, request, options.writeStallMsMax) : response;
-  return context.isBodyRead ? guarded : closing(guarded);
+  return context.isBodyRead && !host.isStopping ? guarded : closing(guarded);
 }
 
 /**
@@ -237,8 +241,7 @@ export const bunHttpServer: HttpServer = {
       const { createHttpServer } = await import("../node/http_server.ts");
       return await createHttpServer(bunClock).listen(address, handler, options);
     }
-    const host = { handler, options, bodyDeadlines: new TimeoutQueue(bunClock, options.bodyMsMax) };
-    let isStopping = false;
+    const host = { handler, options, bodyDeadlines: new TimeoutQueue(bunClock, options.bodyMsMax), isStopping: false };
     let server: Bun.Server<undefined>;
     try {
       server = Bun.serve({
@@ -249,13 +252,7 @@ export const bunHttpServer: HttpServer = {
         reusePort: false,
         idleTimeout: idleSeconds(options),
         maxRequestBodySize: BODY_BYTES_UNBOUNDED,
-        fetch: async (request, of) => {
-          // Connections without a request cannot be counted. Bun times them out (see the file header).
-          const isOverLimit = of.pendingRequests > options.connectionsMax;
-          if (isStopping || isOverLimit) return closing(new Response(null, { status: 503 }));
-          const response = await serveOne(request, of, host);
-          return isStopping ? closing(response) : response;
-        },
+        fetch: (request, of) => serveOne(request, of, host),
         error: () => new Response(null, { status: 500 }),
       });
     } catch (thrown) {
@@ -271,7 +268,7 @@ export const bunHttpServer: HttpServer = {
       },
       async stop(deadlineMs) {
         // Do not call `stop(false)` first: Bun would lose track of the idle connections and leave them open.
-        isStopping = true;
+        host.isStopping = true;
         await waitForRequests(server, deadlineMs);
         server.closeIdleConnections();
         await server.stop(true);

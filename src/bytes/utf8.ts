@@ -17,7 +17,8 @@ export function decodeUtf8(bytes: Uint8Array, start = 0, end: number = bytes.len
     if (text !== null) return text;
   }
   try {
-    return DECODER.decode(bytes.subarray(start, end));
+    // A view of a small array forces the runtime to move its bytes, which costs as much as decoding them.
+    return DECODER.decode(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end));
   } catch {
     return null;
   }

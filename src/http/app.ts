@@ -163,7 +163,8 @@ async function runRoute(
     const [operation, resource] = route.bodyAcl;
     app.broker.security.authorize(operation, resource, path[resource] ?? CLUSTER);
   }
-  if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
+  const refreshing = path["topic"] === undefined ? null : app.broker.refreshIfUnknown([path["topic"]]);
+  if (refreshing !== null) await refreshing;
   const task = () => route.handle(app, exchange, path);
   const response = await (route.isPublic === true ? task() : runWithinQuota(app.broker.security.quota, task));
   app.node?.requestTimes.record("http", route.operationId, app.clock.monotonicMs() - startedMs);

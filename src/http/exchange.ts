@@ -65,9 +65,17 @@ export function respondJson(
   headers?: Readonly<Record<string, string>>,
 ): Response {
   exchange.body = text;
-  const all = commonHeaders(exchange);
-  all["content-type"] = "application/json";
-  return new Response(text, { status, headers: headers === undefined ? all : { ...all, ...headers } });
+  if (headers !== undefined) return new Response(text, { status, headers: { ...jsonHeaders(exchange), ...headers } });
+  jsonTemplate ??= new Headers(jsonHeaders(exchange));
+  jsonTemplate.set("x-request-id", exchange.id);
+  return new Response(text, { status, headers: jsonTemplate });
+}
+
+/** `Response` copies its headers. On Bun, copying a `Headers` takes a third of the time of converting an object. */
+let jsonTemplate: Headers | undefined;
+
+function jsonHeaders(exchange: Exchange): Record<string, string> {
+  return { ...commonHeaders(exchange), "content-type": "application/json" };
 }
 
 /** Headers of every response. They disable MIME sniffing, and disable caching unless a route overrides that. */

@@ -55,7 +55,19 @@ export async function readBody(
   const headers = exchange.request.headers;
   const encoding = headers.get("content-encoding");
   const codec = encoding === null ? null : codecOf(encoding);
-  const bytes = await readEncodedBody(reader, exchange, limit);
+  let length = 0;
+  let bytes: Uint8Array;
+  try {
+    // Each chunk is charged to the request body budget before it is buffered.
+    bytes = await exchange.context.readBody((count) => {
+      length += count;
+      if (length > limit.bytesMax) throw tooLarge(limit, `at least ${length} bytes`);
+      exchange.cost.add(count);
+      reader.admission.reserveBody(exchange.reservation, count);
+    });
+  } catch (thrown) {
+    throw bodyError(thrown);
+  }
   return codec === null ? bytes : await decompressBody(reader, exchange, codec, bytes, limit);
 }
 
@@ -137,21 +149,6 @@ function tooDeep(limits: HttpLimits, what: string): SentinelError {
   return new SentinelError("invalid_request", `${what} is nested deeper than the limit of ${limits.bodyDepthMax}`, {
     details: { limit: limits.bodyDepthMax },
   });
-}
-
-/** Reads the body, charging each chunk to the request body budget before it is buffered. */
-async function readEncodedBody({ admission }: BodyReader, exchange: Exchange, limit: BodyLimit): Promise<Uint8Array> {
-  let length = 0;
-  try {
-    return await exchange.context.readBody((count) => {
-      length += count;
-      if (length > limit.bytesMax) throw tooLarge(limit, `at least ${length} bytes`);
-      exchange.cost.add(count);
-      admission.reserveBody(exchange.reservation, count);
-    });
-  } catch (thrown) {
-    throw bodyError(thrown);
-  }
 }
 
 async function decompressBody(

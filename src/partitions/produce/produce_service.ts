@@ -97,16 +97,12 @@ export class ProduceService {
         sequenced(options.producer, partitionRecords.partition),
       ),
     }));
-    const outcomes = await this.#creationQueue.run(
-      name,
-      (topic) =>
-        Promise.all(
-          built.map(({ run: partitionRecords, batches }) =>
-            this.appendToPartition(topic, partitionRecords, batches, options)
-          ),
-        ),
-      options.owner,
-    );
+    const append = (topic: Topic, { run, batches }: typeof built[number]) =>
+      this.appendToPartition(topic, run, batches, options);
+    const queue = this.#creationQueue;
+    const outcomes = built.length === 1
+      ? [await queue.run(name, (topic) => append(topic, built[0]!), options.owner)]
+      : await queue.run(name, (topic) => Promise.all(built.map((each) => append(topic, each))), options.owner);
     for (const outcome of outcomes) if (!outcome.ok && isOffsetMismatch(outcome.error)) throw outcome.error;
     return outcomes;
   }
@@ -220,21 +216,25 @@ export class ProduceService {
    */
   route(name: string, records: readonly ProducerRecord[], partitionCount: number): PartitionRecords[] {
     assertNotInternal(name);
+    let sticky: PartitionId | null = null;
+    const choose = ({ record, partition }: ProducerRecord): PartitionId => {
+      if (partition === undefined) {
+        return this.#partitioner.partitionOf(record.key, partitionCount) ??
+          (sticky ??= this.#partitioner.next(partitionCount));
+      }
+      if (!hasPartition(partition, partitionCount)) throw unknownPartitions(name, records, partitionCount);
+      return partition;
+    };
+    if (records.length === 1) {
+      return [{ topic: name, partition: choose(records[0]!), records: [records[0]!.record], indexes: [0] }];
+    }
     const byPartition = new Map<
       PartitionId,
       { topic: string; partition: PartitionId; records: RecordInput[]; indexes: number[] }
     >();
-    let sticky: PartitionId | null = null;
     for (let index = 0; index < records.length; index++) {
-      const { record, partition } = records[index]!;
-      let chosen: PartitionId;
-      if (partition !== undefined) {
-        if (!hasPartition(partition, partitionCount)) throw unknownPartitions(name, records, partitionCount);
-        chosen = partition;
-      } else {
-        chosen = this.#partitioner.partitionOf(record.key, partitionCount) ??
-          (sticky ??= this.#partitioner.next(partitionCount));
-      }
+      const { record } = records[index]!;
+      const chosen = choose(records[index]!);
       const partitionRecords = byPartition.get(chosen);
       if (partitionRecords === undefined) {
         byPartition.set(chosen, { topic: name, partition: chosen, records: [record], indexes: [index] });
