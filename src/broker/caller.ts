@@ -27,11 +27,11 @@ export class Caller {
     pendingRecords: PendingRecords,
     clientId: string,
     origin: Origin | null = null,
+    quota: ClientQuota = quotas.quotaFor(userOf(authorizer.principal), clientId),
   ) {
-    const user = userOf(authorizer.principal);
     this.authorizer = authorizer;
     this.owner = shareOwnerOf(authorizer.principal);
-    this.quota = quotas.quotaFor(user, clientId);
+    this.quota = quota;
     this.pendingRecords = pendingRecords;
     this.actor = { principal: authorizer.principal, origin, clientId };
     this.#quotas = quotas;
@@ -39,7 +39,9 @@ export class Caller {
 
   /** Returns the same principal with the quotas that apply to `clientId`. */
   withClientId(clientId: string, origin: Origin | null): Caller {
-    return new Caller(this.authorizer, this.#quotas, this.pendingRecords, clientId, origin);
+    // Every authenticated HTTP request changes only the origin. It must not repeat the quota lookups.
+    const quota = clientId === this.actor.clientId ? this.quota : undefined;
+    return new Caller(this.authorizer, this.#quotas, this.pendingRecords, clientId, origin, quota);
   }
 
   /** With a null `name`, returns whether the operation is allowed on at least one resource of the type. */

@@ -131,21 +131,29 @@ function isOperation(entry: OperationTable[string]): entry is OperationEntry {
   return typeof entry.kind === "string";
 }
 
-/** Creates a class with a method or getter on its prototype for each operation, and a field for each nested table. */
+/**
+ * Creates a class with a method or getter on its prototype for each operation, and a getter for each nested table. These
+ * are instantiated on first use, because every authenticated HTTP request creates a dispatcher.
+ */
 function defineApi(table: OperationTable): new (context: DispatchContext) => object {
-  const namespaces: [string, ReturnType<typeof defineApi>][] = [];
   return class Api {
     readonly #context: DispatchContext;
+    readonly #namespaces: object[] = [];
 
     constructor(context: DispatchContext) {
       this.#context = context;
-      for (const [name, Namespace] of namespaces) (this as Record<string, unknown>)[name] = new Namespace(context);
     }
 
     static {
+      let namespaceCount = 0;
       for (const [name, entry] of Object.entries(table)) {
         if (!isOperation(entry)) {
-          namespaces.push([name, defineApi(entry as OperationTable)]);
+          const Namespace = defineApi(entry as OperationTable);
+          const index = namespaceCount++;
+          const get = function (this: Api): object {
+            return this.#namespaces[index] ??= new Namespace(this.#context);
+          };
+          Object.defineProperty(this.prototype, name, { get });
           continue;
         }
         const method = function (this: Api, ...args: unknown[]): unknown {

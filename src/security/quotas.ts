@@ -175,6 +175,7 @@ export class Quotas {
   }
 
   #limitOf(key: QuotaKey, user: string, clientId: string): Limit | null {
+    if (this.#quotas.size === 0) return null;
     const entities: readonly QuotaEntity[] = [
       { user, clientId },
       { user, clientId: null },
