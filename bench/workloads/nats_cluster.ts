@@ -101,7 +101,8 @@ function report(systems: readonly System[], samples: readonly Samples[]): Measur
   return [...samples[0]!].flatMap(([name, { unit, values }]) => {
     const compared = systems.flatMap(({ name: beside, prefix }, at) => {
       const theirs = samples[at]!.get(name);
-      if (at === 0 || theirs === undefined) return [];
+      // NATS's defaults cause no flushes, so there is no ratio to them.
+      if (at === 0 || theirs === undefined || theirs.values.includes(0)) return [];
       const [figure, target] = [prefix + name, TARGETS[prefix + name]];
       const named = { workload: WORKLOAD, figure, unit, beside, ...(target && { target }) };
       return [withBaseline(named, comparisonOf(theirs.values, values))];
