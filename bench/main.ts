@@ -63,7 +63,15 @@ async function runWorkload(workload: Workload, machine: Machine, options: BenchA
     if (showsProgress) process.stderr.write(`\r\x1b[K${text === "" ? "" : `... ${workload.name} ${text}`}`);
   };
   const platform = await currentPlatform();
-  const context: BenchContext = { platform, runtime: currentRuntime, isSmoke, isShort, baselinePath, directory, progress };
+  const context: BenchContext = {
+    platform,
+    runtime: currentRuntime,
+    isSmoke,
+    isShort,
+    baselinePath,
+    directory,
+    progress,
+  };
   progress(`on ${machine.runtime}`);
   try {
     return await workload.run(context);

@@ -30,7 +30,9 @@ export class ClusterProcess {
       ...["serve", "--port", String(port), "--http-port", "0", "--data", `${directory}/${port}`],
       ...["--ready-file", this.#readyFile, ...(cluster === null ? [] : ["--cluster", cluster]), ...flags],
     ];
-    this.#command = binaryPath === null ? commandFor(`adapters/${currentRuntime}/main.ts`, args) : [binaryPath, ...args];
+    this.#command = binaryPath === null
+      ? commandFor(`adapters/${currentRuntime}/main.ts`, args)
+      : [binaryPath, ...args];
     this.#child = this.#spawn();
   }
 
@@ -67,7 +69,11 @@ export class ClusterProcess {
 }
 
 /** Starts `count` nodes and waits until all of them are ready. A single node runs standalone. */
-export async function startCluster(context: BenchContext, count: number, options?: ClusterOptions): Promise<ClusterProcess[]> {
+export async function startCluster(
+  context: BenchContext,
+  count: number,
+  options?: ClusterOptions,
+): Promise<ClusterProcess[]> {
   const ports = await freeClusterPorts(context.platform.network, count);
   const cluster = count === 1 ? null : ports.map((port) => `127.0.0.1:${port}`).join(",");
   const nodes = ports.map((port) => new ClusterProcess(port, cluster, context.directory, options));

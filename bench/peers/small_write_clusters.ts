@@ -41,7 +41,11 @@ export async function loadPlan(cluster: Cluster, partitions: number): Promise<Ui
 }
 
 /** Starts this checkout, or the binary at `binaryPath`. */
-export async function sentinelCluster(context: BenchContext, count: number, binaryPath: string | null): Promise<Cluster> {
+export async function sentinelCluster(
+  context: BenchContext,
+  count: number,
+  binaryPath: string | null,
+): Promise<Cluster> {
   const { platform } = context;
   const nodes = await startCluster(context, count, { binaryPath });
   const ports = nodes.map(({ port }) => port);

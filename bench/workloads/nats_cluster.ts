@@ -53,7 +53,8 @@ type Samples = Map<string, { readonly unit: string; readonly values: number[] }>
 
 export const natsCluster: Workload = {
   name: WORKLOAD,
-  summary: "one 1 KB record per request on one and three nodes, compared with NATS JetStream; minutes, needs nats-server",
+  summary:
+    "one 1 KB record per request on one and three nodes, compared with NATS JetStream; minutes, needs nats-server",
   comparesBuilds: true,
   async run(context) {
     if (!context.isSmoke) return await compare(context);
@@ -71,11 +72,23 @@ async function compare(context: BenchContext): Promise<Measurement[]> {
   await outputOf("cc", ["-O2", "-o", `${directory}/load`, `${ROOT}bench/peers/random_requests.c`]);
   const systems: System[] = [
     { name: "Sentinel", prefix: "", start: (each, nodes) => sentinelCluster(each, nodes, null) },
-    { name: `${nats}, sync_interval: always`, prefix: "fsync_", start: (each, nodes) => jetStreamCluster(each.directory, nodes, true) },
-    { name: `${nats}, defaults`, prefix: "default_", start: (each, nodes) => jetStreamCluster(each.directory, nodes, false) },
+    {
+      name: `${nats}, sync_interval: always`,
+      prefix: "fsync_",
+      start: (each, nodes) => jetStreamCluster(each.directory, nodes, true),
+    },
+    {
+      name: `${nats}, defaults`,
+      prefix: "default_",
+      start: (each, nodes) => jetStreamCluster(each.directory, nodes, false),
+    },
   ];
   if (baselinePath !== null) {
-    systems.push({ name: "baseline build", prefix: "baseline_", start: (each, nodes) => sentinelCluster(each, nodes, baselinePath) });
+    systems.push({
+      name: "baseline build",
+      prefix: "baseline_",
+      start: (each, nodes) => sentinelCluster(each, nodes, baselinePath),
+    });
   }
   const samples = systems.map((): Samples => new Map());
   for (let pass = 0; pass < (isShort ? SHORT : FULL).passes; pass++) {
@@ -107,7 +120,9 @@ function report(systems: readonly System[], samples: readonly Samples[]): Measur
       const named = { workload: WORKLOAD, figure, unit, beside, ...(target && { target }) };
       return [withBaseline(named, comparisonOf(theirs.values, values))];
     });
-    return compared.length > 0 ? compared : [withoutBaseline({ workload: WORKLOAD, figure: name, unit }, median(values))];
+    return compared.length > 0
+      ? compared
+      : [withoutBaseline({ workload: WORKLOAD, figure: name, unit }, median(values))];
   });
 }
 
@@ -127,7 +142,12 @@ async function measure(
     const isDetailed = nodes === 3 && partitions === 300;
     await cluster.create(partitions);
     await writeFile(`${directory}/plan`, await loadPlan(cluster, partitions));
-    await load(directory, cluster, partitions, isSentinel && partitions === partitionCounts[0] ? warmUpMs : warmUpMs / 4);
+    await load(
+      directory,
+      cluster,
+      partitions,
+      isSentinel && partitions === partitionCounts[0] ? warmUpMs : warmUpMs / 4,
+    );
     for (let round = 0; round < rounds; round++) {
       const { records, flushes } = await load(directory, cluster, partitions, roundMs);
       add("records_per_s", "1/s", records / roundMs * 1_000);

@@ -4,7 +4,15 @@ import { parseBenchArguments } from "../../bench/arguments.ts";
 
 const NAMES = ["log-append", "http-produce", "soak"];
 const parse = (...args: string[]) => parseBenchArguments(args, NAMES, ["soak"]);
-const NOTHING = { workloads: [], isSmoke: false, isShort: false, baselinePath: null, isJson: false, outPath: null, tablePath: null };
+const NOTHING = {
+  workloads: [],
+  isSmoke: false,
+  isShort: false,
+  baselinePath: null,
+  isJson: false,
+  outPath: null,
+  tablePath: null,
+};
 
 test("parseBenchArguments() selects nothing without arguments", () => {
   assert.deepEqual(parse(), NOTHING);
