@@ -27,6 +27,8 @@ const context = (): BenchContext => ({
   platform: currentPlatform({ memory: true }),
   runtime: "bun",
   isSmoke: true,
+  isShort: false,
+  baselinePath: null,
   directory: "/nowhere",
   progress: () => {},
 });
