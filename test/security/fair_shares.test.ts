@@ -94,6 +94,12 @@ const TABLES: Readonly<Record<string, Table>> = {
     add: (client, at) => client.produceRecords(`t${at}`, [{ record: RECORD }], { acks: "all" }),
     isDurable: true,
   },
+  "topics created by a delayed record": {
+    limits: { topicsMax: CAPACITY + 3 },
+    add: (client, at) =>
+      client.scheduled.produce(`t${at}`, null, [{ record: RECORD, schedule: { delayMs: 60_000 } }], { acks: "all" }),
+    isDurable: true,
+  },
   "partitions": {
     limits: { brokerPartitionsMax: CAPACITY + 3 },
     add: (client, at) => client.getOrCreateTopic(`t${at}`),
