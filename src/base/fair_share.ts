@@ -4,6 +4,8 @@
  * An owner may use half of what the other owners leave free. One owner alone therefore gets half of the table, and it
  * takes about log2(capacity) owners to fill it. The rule needs no configuration and no list of owners. It is the dynamic
  * threshold with which switches share packet buffers (Choudhury and Hahne, 1998).
+ *
+ * The same rule divides the share of a signing key among the subjects of its tokens.
  */
 import { assert } from "./assert.ts";
 import { SentinelError } from "./errors.ts";
@@ -13,6 +15,12 @@ import { SentinelError } from "./errors.ts";
  * broker itself, the administrator, clients of a broker without authentication, and stored entries with no known owner.
  */
 export type Owner = string | null;
+
+/** The owner of a subject's entries is its signing key's name, a line feed and the subject. Returns the name. */
+export function accountOf(owner: Owner): Owner {
+  const end = owner === null ? -1 : owner.indexOf("\n");
+  return end === -1 ? owner : owner!.slice(0, end);
+}
 
 /** Counts the entries or bytes of one table by owner. The table stores each entry's owner, in order to release it. */
 export class FairShare {
@@ -32,6 +40,7 @@ export class FairShare {
     return this.#used;
   }
 
+  /** For the name of a signing key, this includes its subjects. */
   usedBy(owner: Owner): number {
     return this.#usedByOwner.get(owner) ?? 0;
   }
@@ -39,7 +48,7 @@ export class FairShare {
   /** Returns how much more `owner` may add now. Never negative. */
   available(owner: Owner): number {
     const own = this.usedBy(owner);
-    const leftByOthers = this.capacity - (this.#used - own);
+    const leftByOthers = this.#leftByOthers(owner);
     return Math.max(0, (owner === null ? leftByOthers : Math.ceil(leftByOthers / 2)) - own);
   }
 
@@ -53,10 +62,9 @@ export class FairShare {
   /** Charges `amount` even above the limit, for entries that were already admitted or are loaded from disk. */
   add(owner: Owner, amount = 1): void {
     if (amount === 0) return;
-    const own = this.usedBy(owner) + amount;
-    assert(own >= 0, "An owner cannot release more than it was charged");
-    if (own === 0) this.#usedByOwner.delete(owner);
-    else this.#usedByOwner.set(owner, own);
+    this.#count(owner, amount);
+    const account = accountOf(owner);
+    if (account !== owner) this.#count(account, amount);
     this.#used += amount;
   }
 
@@ -66,10 +74,25 @@ export class FairShare {
 
   /** Returns the `overloaded` error for an owner that has reached its limit. `remedy` is a sentence without a period. */
   error(owner: Owner, remedy: string): SentinelError {
+    const account = accountOf(owner);
+    // The error can reach other subjects, for example as the problem of a group, so it does not name this one.
+    const [who, others] = account === owner ? [owner, "clients"] : [`A subject of signing key ${account}`, "subjects"];
     const detail = owner === null
       ? `This node has ${this.#used} ${this.#unit}, and the limit is ${this.capacity}`
-      : `${owner} has ${this.usedBy(owner)} ${this.#unit} on this node, and may use half of the ` +
-        `${Math.max(0, this.capacity - this.#used + this.usedBy(owner))} that other clients leave free`;
+      : `${who} has ${this.usedBy(owner)} ${this.#unit} on this node, and may use half of the ` +
+        `${Math.max(0, this.#leftByOthers(owner))} that other ${others} leave free`;
     return new SentinelError("overloaded", `${detail}. ${remedy}`);
+  }
+
+  #leftByOthers(owner: Owner): number {
+    const account = accountOf(owner);
+    return this.usedBy(owner) + (account === owner ? this.capacity - this.#used : this.available(account));
+  }
+
+  #count(owner: Owner, amount: number): void {
+    const own = this.usedBy(owner) + amount;
+    assert(own >= 0, "An owner cannot release more than it was charged");
+    if (own === 0) this.#usedByOwner.delete(owner);
+    else this.#usedByOwner.set(owner, own);
   }
 }

@@ -51,7 +51,7 @@ export interface ProduceOptions {
 export interface IdempotentOptions extends Pick<ProduceOptions, "acks" | "expectedOffset" | "flushes"> {
   /** The ids of different owners never match. For a client, the dispatcher sets it to `ownerOf` the principal. */
   readonly owner?: string;
-  /** Set by the dispatcher. Becomes `ProduceOptions.owner`, which all subjects of a signing key share. */
+  /** Set by the dispatcher. Becomes `ProduceOptions.owner`. */
   readonly chargedTo?: string;
   /** The key only protects the client's own retries, so its window is `dedupRetryWindowMs`. */
   readonly isRetryKey?: boolean;

@@ -20,17 +20,17 @@ export type Principal =
   | { readonly kind: "minted"; readonly name: string; readonly subject: string };
 
 /**
- * Returns the user who is charged for a principal's quotas and limits. A token uses those of the user with the same
+ * Returns the user who is charged for a principal's quotas. A token uses those of the user with the same
  * name. All minted tokens of a signing key share those of the key's name, because subjects cost nothing to create.
  */
 export function userOf(principal: Principal): string {
   return principal.kind === "anonymous" ? "ANONYMOUS" : principal.name;
 }
 
-/** Returns the owner to which a principal's entries in shared tables are charged. It is the user whose quota applies. */
+/** Returns the owner to which a principal's entries in shared tables are charged. */
 export function shareOwnerOf(principal: Principal): Owner {
   if (principal.kind === "anonymous" || (principal.kind === "user" && principal.name === ADMIN)) return null;
-  return userOf(principal);
+  return ownerOf(principal);
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Owner } from "../base/fair_share.ts";
+import { accountOf, type Owner } from "../base/fair_share.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import { ResponseBudget } from "./response_budget.ts";
@@ -126,8 +126,9 @@ export class BudgetShare {
     this.#budget = budget;
   }
 
-  /** Charges the connection's requests to `owner` from now on. */
-  setOwner(owner: Owner): void {
+  /** Charges the connection's requests to `client` from now on. All subjects of a signing key share one budget. */
+  setOwner(client: Owner): void {
+    const owner = accountOf(client);
     if (owner === this.#owner) return;
     if (this.#owner !== null) {
       this.#principal!.change(-this.#requestBytes);

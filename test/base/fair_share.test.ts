@@ -34,3 +34,13 @@ test("FairShare.add accepts loaded entries above the limit, and the error names 
   );
   assert.throws(() => share.release("b"));
 });
+
+test("FairShare divides the share of a signing key among its subjects", () => {
+  const share = new FairShare(1_000, "groups");
+  assert.deepEqual(["web\na", "web\nb"].map((owner) => fill(share, owner)), [250, 125]);
+  assert.match(share.error("web\nb", "Retry").message, /^A subject of signing key web has 125 .* half of the 250 /);
+  for (let at = 0; at < 100; at += 1) fill(share, `web\n${at}`);
+  assert.deepEqual([share.used, share.usedBy("web"), share.available("shop")], [500, 500, 250]);
+  share.release("web\na", 250);
+  assert.deepEqual([share.used, share.available("web\nnew")], [250, 125]);
+});

@@ -154,6 +154,19 @@ for (const [name, { limits, add, isDurable }] of Object.entries(TABLES)) {
   });
 }
 
+test("one subject gets half of its signing key's share, and another subject works normally", async () => {
+  using _ = overrideLimits({ groupsMax: 2 * CAPACITY });
+  const subjectOf = ({ broker }: OpenedBroker, subject: string): BrokerApi =>
+    broker.routed.forCaller(allowAll({ kind: "minted", name: "web", subject }));
+  const first = await openBroker(SETTINGS);
+  await subjectOf(first, "mallory").createTopic("shared");
+  for (let at = 0; at < CAPACITY / 2; at += 1) await commit(subjectOf(first, "mallory"), `g${at}`, "shared");
+  await first.broker.close();
+  await using opened = await openBroker(SETTINGS, first.disk);
+  await rejects(commit(subjectOf(opened, "mallory"), "more", "shared"), LIMIT_ERROR);
+  await useNormally(subjectOf(opened, "alice"), "orders");
+});
+
 test("one principal cannot take all producer states of a partition that it shares with another", async () => {
   using _ = overrideLimits({ partitionProducersMax: CAPACITY });
   await using opened = await openBroker(SETTINGS);

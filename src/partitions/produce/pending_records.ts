@@ -1,5 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
-import { FairShare, type Owner } from "../../base/fair_share.ts";
+import { accountOf, FairShare, type Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ProducerRecord } from "../types.ts";
 
@@ -27,7 +27,7 @@ export class PendingRecords {
       const detail = `Too many records and headers are waiting to be stored: ${held.used}; the limit is ${objectsMax}`;
       throw new SentinelError("overloaded", detail);
     }
-    if (held.usedBy(owner) > 0 && objects > held.available(owner)) throw held.error(owner, "Retry later");
+    if (held.usedBy(accountOf(owner)) > 0 && objects > held.available(owner)) throw held.error(owner, "Retry later");
     held.add(owner, objects);
     try {
       return await produce();

@@ -3,7 +3,7 @@
  * replicas.
  */
 import { SentinelError } from "../../base/errors.ts";
-import { FairShare, type Owner } from "../../base/fair_share.ts";
+import { accountOf, FairShare, type Owner } from "../../base/fair_share.ts";
 import { type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
@@ -357,7 +357,9 @@ export class ProduceService {
       const detail = `Too many bytes are waiting to be stored: ${pending.used}; the limit is ${bytesMax}`;
       throw new SentinelError("overloaded", detail);
     }
-    if (pending.usedBy(owner) > 0 && heldBytes > pending.available(owner)) throw pending.error(owner, "Retry later");
+    if (pending.usedBy(accountOf(owner)) > 0 && heldBytes > pending.available(owner)) {
+      throw pending.error(owner, "Retry later");
+    }
     pending.add(owner, heldBytes);
     return () => pending.release(owner, heldBytes);
   }
