@@ -297,7 +297,11 @@ export class Authenticator {
       }
       return rules;
     };
-    return { ...aclAuthorizer(current, principal, authenticationError), origin: { address, isCertificate: false } };
+    return {
+      ...aclAuthorizer(current, principal, authenticationError),
+      origin: { address, isCertificate: false },
+      isUnknownUser: () => principal.kind === "oidc" && !current().some(({ permission }) => permission === "allow"),
+    };
   }
 
   #mac(text: string): Uint8Array {

@@ -225,7 +225,12 @@ export function subjectOfClient(broker: BrokerApi): string | undefined {
 
 /** Returns the owner of the entries that a protocol adds to its own tables for the client of `broker`. */
 export function ownerOfClient(broker: BrokerApi): Owner {
-  return broker instanceof CallerDispatcher ? shareOwnerOf(broker.authorizer.principal) : null;
+  if (!(broker instanceof CallerDispatcher)) return null;
+  const { authorizer } = broker;
+  // Anyone can register with a public issuer, and a dozen owners could fill a table.
+  return authorizer.isUnknownUser?.() === true
+    ? "The group of OIDC users without ACLs"
+    : shareOwnerOf(authorizer.principal);
 }
 
 /** Returns `broker` for a request that has no client id, so that the audit log can say where it came from. */

@@ -56,6 +56,8 @@ export interface Authorizer {
   authenticationError(): SentinelError | null;
   /** A null `name` checks whether the operation is allowed on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
+  /** True for an OIDC user that no ACL allows anything. */
+  readonly isUnknownUser?: () => boolean;
   /** The wall time at which the credentials expire. Absent if they do not. */
   readonly expiresMs?: number | undefined;
   /**

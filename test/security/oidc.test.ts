@@ -11,6 +11,7 @@ import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_h
 import { readInitialResponse } from "../../src/sasl/oauth_bearer.ts";
 import { OidcKeys } from "../../src/security/oidc_keys.ts";
 import { ManualClock } from "../manual_clock.ts";
+import { overrideLimits } from "../override_limits.ts";
 import type { KafkaConnection } from "../server/kafka_connection.ts";
 import {
   ISSUER,
@@ -64,6 +65,21 @@ test("an OIDC principal has only the ACLs that name it, and the deny ACLs of all
   ) {
     await rejects(change, /prefix of an OIDC issuer/);
   }
+});
+
+test("OIDC users without ACLs have one share together, so they cannot lock out other users", async () => {
+  // Each of these bodies is too large for half of the memory, so the error names the owner.
+  using _ = overrideLimits({ requestMemoryBytesMax: 100_000 });
+  await using server = await openTokenServer();
+  const issue = await addKey(server, "a");
+  await grant(server, "*", "deny read topic other");
+  await grant(server, "oidc:alice", "read topic chat-1");
+  const detailFor = async (sub: string): Promise<string> => {
+    const body = JSON.stringify({ config: { padding: "a".repeat(20_000) } });
+    return (await (await server.http("/v1/topics/a", await issue({ sub }), { method: "PUT", body })).json()).detail;
+  };
+  match(await detailFor("alice"), /^oidc:alice has/);
+  for (const sub of ["eve", "mallory"]) match(await detailFor(sub), /^The group of OIDC users without ACLs has/);
 });
 
 test("an OIDC token needs its issuer's key, algorithm, audience and an expiry", async () => {
