@@ -5,11 +5,11 @@
  * sampled per type and interval: identical events are logged once, and each source gets a fair share of the lines. A
  * flood can therefore neither fill the disk nor hide another client's events.
  */
-import { FairShare } from "../base/fair_share.ts";
 import { networkOf } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { Cancel, Clock } from "../platform/clock.ts";
-import { describePrincipal, type Principal, userOf } from "./authorizer.ts";
+import type { Clock } from "../platform/clock.ts";
+import { describePrincipal, ownerOf, type Principal, userOf } from "./authorizer.ts";
+import { LogSampler } from "./log_sampler.ts";
 
 export const CLIENT_PROTOCOLS = ["kafka", "native", "http", "grpc"] as const;
 export type ClientProtocol = typeof CLIENT_PROTOCOLS[number];
@@ -40,17 +40,17 @@ export interface Actor {
 export class AuditLog {
   readonly #sink: AuditSink;
   readonly #counts = new Map(CLIENT_PROTOCOLS.map((protocol) => [protocol, zeroCounts()]));
-  readonly #successes: Sampler;
-  readonly #failures: Sampler;
-  readonly #denials: Sampler;
+  readonly #successes: LogSampler;
+  readonly #failures: LogSampler;
+  readonly #denials: LogSampler;
 
   constructor(clock: Clock, sink: AuditSink) {
     this.#sink = sink;
     const reporter = (what: string) => (count: number): void =>
       sink("warn", `Omitted ${count} repeated or excess ${what} from the audit log`, { event: "omitted", count });
-    this.#successes = new Sampler(clock, LIMITS.auditSuccessIntervalMs, reporter("authentications"), false);
-    this.#failures = new Sampler(clock, LIMITS.auditIntervalMs, reporter("authentication failures"), true);
-    this.#denials = new Sampler(clock, LIMITS.auditIntervalMs, reporter("denials"), true);
+    this.#successes = new LogSampler(clock, LIMITS.auditSuccessIntervalMs, reporter("authentications"), false);
+    this.#failures = new LogSampler(clock, LIMITS.auditIntervalMs, reporter("authentication failures"), true);
+    this.#denials = new LogSampler(clock, LIMITS.auditIntervalMs, reporter("denials"), true);
   }
 
   /** The number of events since startup, including those that were not logged. */
@@ -62,8 +62,8 @@ export class AuditLog {
   authenticated(origin: Origin, principal: Principal, mechanism: string): void {
     this.#count(origin, "authenticated");
     const { protocol, peer } = origin;
-    const user = userOf(principal);
-    if (!this.#successes.admit(user, `${protocol} ${peer.slice(0, peer.lastIndexOf(":"))} ${principal.kind}`)) return;
+    const key = `${protocol} ${peer.slice(0, peer.lastIndexOf(":"))} ${credentialOf(principal)}`;
+    if (!this.#successes.admit(ownerOf(principal), key)) return;
     const fields = { event: "authenticated", ...actorFields({ principal, origin, clientId: "" }), mechanism };
     this.#sink("info", `${describePrincipal(principal)} authenticated`, fields);
   }
@@ -84,9 +84,8 @@ export class AuditLog {
   denied(actor: Actor, operation: string, resource: string, fullName: string): void {
     this.#count(actor.origin, "denied");
     const name = shorten(fullName);
-    if (!this.#denials.admit(userOf(actor.principal), `${actor.origin?.protocol} ${operation} ${resource} ${name}`)) {
-      return;
-    }
+    const key = `${actor.origin?.protocol} ${credentialOf(actor.principal)} ${operation} ${resource} ${name}`;
+    if (!this.#denials.admit(ownerOf(actor.principal), key)) return;
     const message = `${describePrincipal(actor.principal)} was denied "${operation}" on ${resource} ${name}`;
     this.#sink("warn", message, { event: "denied", ...actorFields(actor), operation, resource, name });
   }
@@ -112,6 +111,11 @@ function zeroCounts(): Record<AuditEvent, number> {
   return { authenticated: 0, authentication_failed: 0, throttled: 0, denied: 0, changed: 0 };
 }
 
+/** Tells apart the credentials of one owner, so that the use of a leaked token is not hidden by its replacement. */
+function credentialOf(principal: Principal): string {
+  return principal.kind === "token" ? principal.id : principal.kind;
+}
+
 function actorFields({ principal, origin, clientId }: Actor): AuditFields {
   return {
     principal: userOf(principal),
@@ -125,52 +129,4 @@ function actorFields({ principal, origin, clientId }: Actor): AuditFields {
 
 function shorten(text: string): string {
   return text.length <= LIMITS.auditFieldCharsMax ? text : `${text.slice(0, LIMITS.auditFieldCharsMax)}…`;
-}
-
-/** Decides which events of one type are logged. */
-class Sampler {
-  readonly #clock: Clock;
-  readonly #intervalMs: number;
-  readonly #report: (omitted: number) => void;
-  readonly #reportsRepeats: boolean;
-  /** The keys that were logged in this interval, by source. */
-  readonly #logged = new Map<string, Set<string>>();
-  #lines = new FairShare(LIMITS.auditLinesMax, "audit log lines");
-  #endMs = -Infinity;
-  #omitted = 0;
-  #cancelReport: Cancel | null = null;
-
-  constructor(clock: Clock, intervalMs: number, report: (omitted: number) => void, reportsRepeats: boolean) {
-    this.#clock = clock;
-    this.#intervalMs = intervalMs;
-    this.#report = report;
-    this.#reportsRepeats = reportsRepeats;
-  }
-
-  /** Returns whether to log the event. Events with the same source and key are identical. */
-  admit(source: string, key: string): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs >= this.#endMs) {
-      this.#logged.clear();
-      this.#lines = new FairShare(LIMITS.auditLinesMax, "audit log lines");
-      this.#endMs = nowMs + this.#intervalMs;
-    }
-    const keys = this.#logged.get(source);
-    const isRepeat = keys?.has(key) === true;
-    if (!isRepeat && this.#lines.tryAdd(source)) {
-      this.#logged.set(source, (keys ?? new Set<string>()).add(key));
-      return true;
-    }
-    if (isRepeat && !this.#reportsRepeats) return false;
-    this.#omitted += 1;
-    this.#cancelReport ??= this.#clock.after(this.#endMs - nowMs, () => this.flush());
-    return false;
-  }
-
-  flush(): void {
-    this.#cancelReport?.();
-    this.#cancelReport = null;
-    if (this.#omitted > 0) this.#report(this.#omitted);
-    this.#omitted = 0;
-  }
 }

@@ -43,6 +43,21 @@ test("AuditLog samples a flood, reports what it omitted, and still logs other cl
   equal(audit.count("kafka", "authentication_failed"), 2_002);
 });
 
+test("AuditLog logs each subject of a signing key, and each token of a name", () => {
+  const events: AuditFields[] = [];
+  const audit = new AuditLog(new ManualClock(), (_level, _message, fields) => void events.push(fields));
+  const origin = { protocol: "http", peer: "10.0.0.1:1" } as const;
+  for (const id of ["a", "b", "a"]) {
+    for (
+      const principal of [{ kind: "minted", name: "web", subject: id }, { kind: "token", name: "shop", id }] as const
+    ) {
+      audit.authenticated(origin, principal, "token");
+      audit.denied({ principal, origin, clientId: "" }, "read", "topic", "secret");
+    }
+  }
+  equal(events.map(({ subject, tokenId }) => subject ?? tokenId).join(""), "aaaabbbb");
+});
+
 test("PasswordThrottle limits one user from one network, and no other client", () => {
   const clock = new ManualClock();
   const throttle = new PasswordThrottle(clock);
