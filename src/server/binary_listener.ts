@@ -1,9 +1,11 @@
 import { ConnectionShares } from "../base/connection_shares.ts";
+import { networkOf } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import { UnauthenticatedPool } from "../base/unauthenticated_pool.ts";
 import type { Cancel } from "../platform/clock.ts";
 import type { Address, Connection, Listener, Network } from "../platform/network.ts";
 import type { ServerIdentity } from "../platform/tls.ts";
+import { LogSampler } from "../security/log_sampler.ts";
 import { BinaryConnection, type BinaryConnectionOptions } from "./binary_connection.ts";
 
 export interface BinaryListenerOptions extends BinaryConnectionOptions {
@@ -31,6 +33,7 @@ export class BinaryListener {
   readonly #listener: Listener;
   readonly #options: BinaryListenerOptions;
   readonly #connections: Map<BinaryConnection, Promise<void>>;
+  readonly #lines: LogSampler;
   #cancelCheck: Cancel = () => {};
   #stopping: Promise<void> | null = null;
 
@@ -38,7 +41,9 @@ export class BinaryListener {
     listener: Listener,
     options: BinaryListenerOptions,
     connections: Map<BinaryConnection, Promise<void>>,
+    lines: LogSampler,
   ) {
+    this.#lines = lines;
     this.address = listener.address;
     this.#listener = listener;
     this.#options = options;
@@ -60,6 +65,8 @@ export class BinaryListener {
       warnedMs = options.clock.monotonicMs();
       options.log("warn", `Evicting unauthenticated connections: ${unauthenticated.size + 1} are open`);
     };
+    const omitted = (count: number): void => options.log("warn", `Omitted ${count} log lines about closed connections`);
+    const lines = new LogSampler(options.clock, LIMITS.auditIntervalMs, omitted, true);
     let isRejecting = false;
     const accept = (connection: Connection): void => {
       const address = connection.peer.slice(0, connection.peer.lastIndexOf(":"));
@@ -74,7 +81,11 @@ export class BinaryListener {
       }
       isRejecting = false;
       const slot = options.authRequired ? shares.add(connection.peer, () => evict(served)) : null;
-      const served: BinaryConnection = new BinaryConnection(connection, options, slot?.onAuthenticated);
+      // Anyone can make a connection fail, and a flood of such lines would fill the disk or displace audit events.
+      const log: typeof options.log = (level, message) => {
+        if (level === "error" || lines.admit(networkOf(connection.peer), message)) options.log(level, message);
+      };
+      const served: BinaryConnection = new BinaryConnection(connection, { ...options, log }, slot?.onAuthenticated);
       countOf.set(address, count + 1);
       const run = served.run().then(() => {
         slot?.onClosed();
@@ -86,7 +97,7 @@ export class BinaryListener {
       connections.set(served, run);
     };
     const listener = await options.network.listen(options.address, accept, options.identity);
-    return new BinaryListener(listener, options, connections);
+    return new BinaryListener(listener, options, connections, lines);
   }
 
   /** The number of open connections, exported as `sentinel_active_connections`. */
@@ -117,6 +128,7 @@ export class BinaryListener {
     });
     await Promise.all(this.#connections.values());
     cancelDeadline();
+    this.#lines.flush();
     this.#cancelCheck();
   }
 

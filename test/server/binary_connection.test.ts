@@ -612,3 +612,14 @@ test("BinaryListener checks connection timeouts periodically", async () => {
   equal(connection.closed, "aborted");
   match(lines[0]!, /was still incomplete/);
 });
+
+test("BinaryListener limits the log lines that one address can cause, and reports how many it omitted", async () => {
+  const { listener, lines, open } = await listen(1_000);
+  for (let port = 0; port < 300; port += 1) open(`10.0.0.1:${port}`).send(new Uint8Array(8).fill(0x7f));
+  open("10.0.0.2:1").send(new Uint8Array(8).fill(0x7f));
+  await turns();
+  equal(lines.length, LIMITS.auditLinesMax / 2 + 1);
+  match(lines.at(-1)!, /10\.0\.0\.2/);
+  await listener.stop(0);
+  match(lines.at(-1)!, /Omitted 50 log lines/);
+});
