@@ -69,10 +69,11 @@ export const QUEUE_OPERATIONS = {
       await node.router.run(QUEUE_RPCS.configure, args);
     },
     intercept: (caller, [groupId, settings], next) => next([groupId, settings, identityOf(caller.authorizer)!]),
-    audit: ([groupId]) => `stored the queue settings of group ${groupId}`,
+    audit: ([groupId, { push }]) =>
+      `stored the queue settings of group ${groupId}${push ? `, which pushes to ${originOf(push.url)}` : ""}`,
   }),
 
-  /** Omits the depth of the topics that the caller may not describe. */
+  /** Omits the depth of topics that the caller may not describe, and a push URL's path unless it may change it. */
   status: operation({
     handle: (node: BrokerNode, groupId: string) => node.groups.queues.status(groupId),
     acl: onGroup("describe"),
@@ -81,7 +82,7 @@ export const QUEUE_OPERATIONS = {
     idempotent: true,
     intercept: async (caller, args, next) => {
       const status = await next(args);
-      return status && withVisibleTopics(caller, status);
+      return status && visiblePart(caller, status);
     },
   }),
 
@@ -93,7 +94,7 @@ export const QUEUE_OPERATIONS = {
     intercept: async (caller, args, next) => {
       if (!caller.allows("describe", "group", null)) return [];
       const visible = (await next(args)).filter(({ groupId }) => caller.allows("describe", "group", groupId));
-      return visible.map((status) => withVisibleTopics(caller, status));
+      return visible.map((status) => visiblePart(caller, status));
     },
   }),
 
@@ -315,8 +316,16 @@ function authorizeRedrive(
     caller.authorize("read", "topic", deadLetterTopic(topic, groupId));
 }
 
-function withVisibleTopics(caller: Caller, status: QueueStatus): QueueStatus {
-  return { ...status, topics: status.topics.filter(({ topic }) => caller.allows("describe", "topic", topic)) };
+function visiblePart(caller: Caller, status: QueueStatus): QueueStatus {
+  const topics = status.topics.filter(({ topic }) => caller.allows("describe", "topic", topic));
+  const { groupId, settings } = status;
+  if (settings?.push === undefined || caller.allows("alter_configs", "group", groupId)) return { ...status, topics };
+  return { ...status, topics, settings: { ...settings, push: { ...settings.push, url: originOf(settings.push.url) } } };
+}
+
+/** Drops the path and query of a normalized URL, because many services put an access key there. */
+function originOf(url: string): string {
+  return url.split("/", 3).join("/");
 }
 
 function bytesOf(records: readonly StoredRecord[]): number {

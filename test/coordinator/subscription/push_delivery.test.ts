@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { Webhook } from "standardwebhooks";
 import type { AclRule } from "../../../src/base/acl_rule.ts";
+import { aclAuthorizer } from "../../../src/security/authorizer.ts";
 import { authorizerOf } from "../../../src/security/identity.ts";
 import { values } from "../../broker/broker_fixture.ts";
 import { jobsOf, PUSH_ALLOWED, PushFixture, SECRET } from "./push_fixture.ts";
@@ -210,4 +211,15 @@ test("push probes with a new job, so that the retries of ten bad jobs do not del
   await world.enqueue("good");
   await world.pass(30_000);
   ok(world.deliveries.includes("good@1"), world.deliveries.join());
+});
+
+test("the path of a push URL is visible only to callers that may change it", async () => {
+  const world = await PushFixture.standalone();
+  await world.configure();
+  const full = (await world.status()).settings!.push!.url;
+  for (const [operation, expected] of [["describe", new URL(full).origin], ["all", full]] as const) {
+    const rules: AclRule[] = [{ permission: "allow", pattern: "literal", resource: "group", operation, name: "*" }];
+    const api = world.node.broker.routed.forCaller(aclAuthorizer(() => rules, { kind: "user", name: "a" }, () => null));
+    equal((await world.done(api.groups.queues.status("workers")))!.settings!.push!.url, expected);
+  }
 });
