@@ -17,6 +17,7 @@ import {
 } from "../../src/base/acl_rule.ts";
 import type { CallerDispatcher } from "../../src/broker/dispatcher.ts";
 import { Authenticator } from "../../src/broker/authenticator.ts";
+import { QUEUE_DEFAULTS } from "../../src/coordinator/group/lease/queue_settings.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import type { MessageName } from "../../src/protocols/native/wire/message_types.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -155,9 +156,14 @@ for (const principal of PRINCIPALS) {
           const isExpected = requiredAcls.includes(permission) && FILTERED[permission]?.includes(name) !== true;
           if (!isExpected && at % OTHERS_STEP !== 0) continue;
           await restoreOrders(broker);
+          // Deleting a group needs this permission only if the group has settings.
+          for (const group of isExpected && permission === "alter_configs group" ? ["orders", "queue"] : []) {
+            await broker.groups.queues.configure(group, { ...QUEUE_DEFAULTS, topics: ["orders"] });
+          }
           const { topicId } = broker.describeTopic("orders")!;
           if (await isDenied(view, topicId) !== isExpected) mismatches.push(name);
         }
+        if (permission === "alter_configs group") await broker.groups.delete("orders", "delete");
         deepEqual(mismatches, [], `without ${permission}`);
       }
     }
