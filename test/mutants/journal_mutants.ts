@@ -19,7 +19,16 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     this.#journaled?.onWritten(early, slices, isSyncRequested);
     await active.file.writeAt(active.sizeBytes, slices);`,
   ], [STORAGE, `    this.#journaled?.onWritten(place, slices, isSyncRequested);\n`, ``]),
-  mutant("journal: group not synced", "journal_truncation", [RING, `    await this.#file.sync();\n`, ``]),
+  mutant("journal: group not synced", "journal_truncation", [
+    RING,
+    `    await this.#file.sync();\n    this.#durableHead`,
+    `    this.#durableHead`,
+  ]),
+  mutant("journal: truncation is taken for a torn write", RULES, [
+    FORMAT,
+    `if (ring.length >= ringBytes) return false;`,
+    `if (ring.length >= 0) return false;`,
+  ]),
   mutant("journal: sync does not wait for the group", "journal_truncation", [
     WRITES,
     `this.#lastGroup!.isDurable;`,

@@ -12,7 +12,8 @@
  *  16  entries
  *
  * Each write ends with an *end marker*: a group without entries, which the next group overwrites. Without it, a corrupt
- * last group would look like the end of the journal. Layout of an entry:
+ * last group would look like the end of the journal. The file grows, and is synced, before a group is written to the new
+ * part, so a file that ends before its end marker was truncated. Layout of an entry:
  *
  *   name              u16 length, then the name of the log's directory
  *   identity          20 bytes: the topic id and the partition
@@ -172,13 +173,13 @@ export async function readJournal(location: JournalLocation): Promise<JournalCon
 export function scanRing(ring: Uint8Array, checkpoint: JournalCheckpoint, path: string): JournalContents {
   const { tail, ringBytes } = checkpoint;
   const entries: JournalEntry[] = [];
-  let end: { readonly position: number; readonly isMarked: boolean } | null = null;
+  let end: { readonly address: number; readonly position: number; readonly isMarked: boolean } | null = null;
   let corrupt: SentinelError | null = null;
   for (let address = tail; address < tail + ringBytes;) {
     const group = groupAt(ring, address, checkpoint);
     const position = address % ringBytes;
     if (group === null || group.length === GROUP_HEADER_BYTES) {
-      end ??= { position, isMarked: group !== null };
+      end ??= { address, position, isMarked: group !== null };
       address += BLOCK_BYTES;
       continue;
     }
@@ -187,7 +188,21 @@ export function scanRing(ring: Uint8Array, checkpoint: JournalCheckpoint, path: 
     readEntries(group, position, entries);
     address += roundUpToBlock(group.length);
   }
-  return { entries, tornPosition: end?.isMarked === false ? end.position : null, corruption: corrupt };
+  let tornPosition = end?.isMarked === false ? end.position : null;
+  if (end?.isMarked === false && isTruncatedAt(ring, end.address, ringBytes)) {
+    corrupt ??= corruption(path, ring.length, "the file is truncated");
+    tornPosition = null;
+  }
+  return { entries, tornPosition, corruption: corrupt };
+}
+
+/** Whether the file is too short for the invalid group or end marker at `address`, which no torn write can cause. */
+function isTruncatedAt(ring: Uint8Array, address: number, ringBytes: number): boolean {
+  if (ring.length >= ringBytes) return false;
+  if (address + BLOCK_BYTES > ring.length) return true;
+  const view = new DataView(ring.buffer, ring.byteOffset + address);
+  const length = view.getUint32(4);
+  return view.getBigInt64(8) === BigInt(address) && length <= ringBytes && address + length > ring.length;
 }
 
 /** Returns the group with this address, or null if there is no valid one. */

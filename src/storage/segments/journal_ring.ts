@@ -74,13 +74,14 @@ export class JournalRing {
     const file = await disk.open(`${path}/${JOURNAL_FILE}`, "write");
     const ring = new JournalRing(file, checkpointFile, { isOpen: true, salt, ringBytes, tail: 0 });
     try {
-      const marker = new Uint8Array(BLOCK_BYTES);
-      sealGroup(marker.subarray(0, GROUP_HEADER_BYTES), 0, salt);
+      // The end marker, and room for a first small group.
+      const blocks = new Uint8Array(Math.min(ringBytes, 2 * BLOCK_BYTES));
+      sealGroup(blocks.subarray(0, GROUP_HEADER_BYTES), 0, salt);
       await file.truncate(0);
-      await file.writeAt(0, [marker]);
+      await file.writeAt(0, [blocks]);
       await file.sync();
       await disk.syncDirectory(path);
-      ring.#fileBytes = BLOCK_BYTES;
+      ring.#fileBytes = blocks.length;
       await ring.#storeCheckpoint(ring.#checkpoint);
     } catch (thrown) {
       await file.close();
@@ -168,14 +169,15 @@ export class JournalRing {
   }
 
   /**
-   * Extends the file with zeros. A full disk then cannot tear a group, and most syncs change no file system metadata,
-   * which makes them faster.
+   * Durably extends the file with zeros. A full disk then cannot tear a group, a power loss cannot look like a truncated
+   * file, and the syncs of groups change no file system metadata, which makes them faster.
    */
   async #growTo(bytesMin: number): Promise<void> {
     const from = this.#fileBytes;
     const ample = from + Math.min(from, LIMITS.journalGrowthBytesMax);
     const to = Math.min(this.#checkpoint.ringBytes, Math.max(bytesMin, ample));
     await this.#file.writeAt(from, [new Uint8Array(to - from)]);
+    await this.#file.sync();
     this.#fileBytes = to;
   }
 }

@@ -15,6 +15,7 @@ import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts
 import { verifyDataDirectory } from "../../../src/storage/segments/verify_data_directory.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { ManualClock } from "../../manual_clock.ts";
+import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import {
   createDurableLog,
@@ -170,7 +171,8 @@ test("Journal reuses its space although a log commits nothing", async () => {
     await store(busy, batchOf(seed));
     await immediateMacrotask();
   }
-  assert.equal(node.disk.count("sync", JOURNAL_PATH), 40);
+  // One sync per group, and one for each time that the file grows: to 4 blocks, and to 8.
+  assert.equal(node.disk.count("sync", JOURNAL_PATH), 40 + 2);
   assert.equal(node.disk.bytesOf(JOURNAL_PATH).length, 8 * BLOCK_BYTES);
   assert.deepEqual(await recovered(node.disk.crash("lost")), textOf([uncommitted]));
 });
@@ -277,6 +279,31 @@ test("an invalid group before a valid one, or a missing file, is corruption", as
   for (const _ of ["first startup", "second startup"]) {
     await assert.rejects(Node.start(disk), /journal at position 4096: invalid group before the valid one at 8192/);
   }
+});
+
+test("a truncated journal is corruption, not a torn write", async () => {
+  const { disk } = await diskWithThreeGroups();
+  for (const sizeBytes of [0, BLOCK_BYTES, BLOCK_BYTES + 100]) {
+    const truncated = disk.crash("kill");
+    truncated.put(JOURNAL_PATH, disk.bytesOf(JOURNAL_PATH).slice(0, sizeBytes));
+    await assert.rejects(Node.start(truncated), new RegExp(`journal at position ${sizeBytes}: the file is truncated`));
+  }
+});
+
+test("a journal that is truncated inside a large group is corruption, but a power loss while it grows is not", async () => {
+  const node = await Node.create();
+  const logs = await Promise.all(Array.from({ length: 8 }, (_, partition) => node.create(partition)));
+  const images: FaultyDisk[] = [];
+  const random = new SeededRandom(1);
+  node.disk.after = ({ operation, path }) => {
+    if (operation !== "write" || path !== JOURNAL_PATH) return;
+    for (let times = 0; times < 12; times += 1) images.push(node.disk.crash("some", random));
+  };
+  await Promise.all(logs.map((log, at) => store(log, batchOf(at, { valueBytes: 1_500 }))));
+  for (const disk of images) assert.equal((await readJournal({ disk, ...JOURNAL_DIRECTORY })).corruption, null);
+  const disk = node.disk.crash("lost");
+  disk.put(JOURNAL_PATH, disk.bytesOf(JOURNAL_PATH).slice(0, 2 * BLOCK_BYTES));
+  await assert.rejects(Node.start(disk), /the file is truncated/);
 });
 
 test("bytes that imitate a group without knowing the salt are ignored", async () => {
