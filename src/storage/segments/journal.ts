@@ -119,6 +119,12 @@ export class Journal {
     const logs = entriesByLog(entries);
     await inParallel(logs.length, (at) => this.#replay(logs[at]!));
     if (corruption !== null || tornPosition !== null) await onLoss(corruption);
+    if (tornPosition !== null) {
+      this.#warn(
+        `Ignoring the last write to ${path}/${JOURNAL_FILE}, at position ${tornPosition}, which is incomplete or ` +
+          "corrupt. This is normal after a power loss. Otherwise check the disk: acknowledged records may be lost",
+      );
+    }
     this.#isUnrecovered = false;
     for (const { entries: [{ name }], error } of this.#failedReplays) {
       this.#warn(`Small writes are slower until the journal has been replayed into ${name}: ${error.message}`);

@@ -306,6 +306,14 @@ test("a journal that is truncated inside a large group is corruption, but a powe
   await assert.rejects(Node.start(disk), /the file is truncated/);
 });
 
+test("Journal logs a warning when it ignores an invalid last group", async () => {
+  const { disk } = await diskWithThreeGroups();
+  flip(disk, JOURNAL_PATH, 2 * BLOCK_BYTES + 100);
+  const lines: string[] = [];
+  await Node.start(disk, { log: (_, line) => lines.push(line) });
+  assert.match(lines.join(), /last write to \/data\/journal, at position 8192/);
+});
+
 test("bytes that imitate a group without knowing the salt are ignored", async () => {
   const { disk, stored } = await diskWithThreeGroups();
   const ring = new Uint8Array(8 * BLOCK_BYTES);
