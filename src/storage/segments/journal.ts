@@ -24,6 +24,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { hasJournal, storeHasJournal } from "../data_directory.ts";
+import { loadPartitionMetadata } from "../partition_metadata.ts";
 import { SlotFile } from "../slot_file.ts";
 import { isTransient } from "../write_errors.ts";
 import {
@@ -166,12 +167,12 @@ export class Journal {
     const { disk, path } = this.#options;
     const directory = `${path}/${entries[0].name}`;
     try {
-      if (await disk.status(directory) === null) {
-        if (this.#isExpected(entries)) throw new PlatformError("not_found", "replay the journal into", directory);
-        return;
-      }
       const plan = await planReplay(disk, directory, entries);
-      if (plan !== null) await replay(disk, plan);
+      if (plan !== null) return await replay(disk, plan);
+      // The directory is missing, or is not recognizable as a log. The operator may yet restore its files.
+      if (this.#isExpected(entries) && await loadPartitionMetadata(disk, directory) === null) {
+        throw new PlatformError("not_found", "replay the journal into", directory);
+      }
     } catch (error) {
       if (!(error instanceof PlatformError || error instanceof SentinelError)) throw error;
       this.#failedReplays.add({ entries, error });

@@ -314,6 +314,16 @@ test("Journal logs a warning when it ignores an invalid last group", async () =>
   assert.match(lines.join(), /last write to \/data\/journal, at position 8192/);
 });
 
+test("Journal keeps the entries of a replica whose directory is empty, until its files are back", async () => {
+  const { disk, stored } = await diskWithThreeGroups();
+  await disk.rename("/data/orders-0", "/data/moved");
+  await disk.createDirectory("/data/orders-0");
+  await (await Node.start(disk, { hasReplica: () => true })).journal.close();
+  await disk.remove("/data/orders-0");
+  await disk.rename("/data/moved", "/data/orders-0");
+  assert.deepEqual(await recovered(disk), textOf(stored));
+});
+
 test("bytes that imitate a group without knowing the salt are ignored", async () => {
   const { disk, stored } = await diskWithThreeGroups();
   const ring = new Uint8Array(8 * BLOCK_BYTES);
