@@ -152,7 +152,7 @@ export class PartitionStore {
       if (member !== null) await markSuspect(state, groups);
       if (corruption === null) return;
       const isOnlyCopy = (group: string): boolean => isSoleVoter(state.get(group) ?? { voters: [] }, node);
-      if (member === null || (!member.isRecovering && groups.some(isOnlyCopy))) {
+      if (member === null || groups.some(isOnlyCopy)) {
         const detail = `${corruption.message}. Partitions without another replica may have lost acknowledged ` +
           `records. ${journalRemedy(path)}`;
         throw new SentinelError("storage_error", detail, { details: corruption.details });

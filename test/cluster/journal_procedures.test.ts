@@ -71,3 +71,20 @@ for (const list of [null, "a:9092"]) {
     assert.deepEqual(await world.read(restarted, "orders"), [...WARM_UP, "kept"]);
   });
 }
+
+/** The disk of a one-node cluster after a power loss, with an acknowledged record in a corrupt group. */
+async function diskWithLostRecord(world: OperatorFixture): Promise<FaultyDisk> {
+  const node = await world.serve("a", "a:9092", undefined, SEGMENTS);
+  await warmUp(world, node);
+  for (const value of ["lost", "behind"]) await world.send(node, "orders", value);
+  const disk = world.crash(node, "lost");
+  await corruptGroup(disk, "lost");
+  return disk;
+}
+
+test("cluster recover does not discard the corrupt journal of an unreplicated partition", async () => {
+  const world = new OperatorFixture();
+  const disk = await diskWithLostRecord(world);
+  await assert.rejects(world.done(world.recover(world.process("a", disk), [], false)), /setting sentinel.format=2 in/);
+  assert.equal(await hasJournal(disk, "/data"), true);
+});
