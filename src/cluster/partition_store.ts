@@ -151,7 +151,9 @@ export class PartitionStore {
       const groups = (await this.#directories()).map(({ topicId, partition }) => partitionName(topicId, partition));
       if (member !== null) await markSuspect(state, groups);
       if (corruption === null) return;
-      const isOnlyCopy = (group: string): boolean => isSoleVoter(state.get(group) ?? { voters: [] }, node);
+      // Without the replica state, any partition could be unreplicated.
+      const isOnlyCopy = (group: string): boolean =>
+        state.wasLost || isSoleVoter(state.get(group) ?? { voters: [] }, node);
       if (member === null || groups.some(isOnlyCopy)) {
         const detail = `${corruption.message}. Partitions without another replica may have lost acknowledged ` +
           `records. ${journalRemedy(path)}`;

@@ -88,3 +88,14 @@ test("cluster recover does not discard the corrupt journal of an unreplicated pa
   await assert.rejects(world.done(world.recover(world.process("a", disk), [], false)), /setting sentinel.format=2 in/);
   assert.equal(await hasJournal(disk, "/data"), true);
 });
+
+test("a node that has also lost its replica state does not start with a corrupt journal", async () => {
+  const world = new OperatorFixture();
+  const disk = await diskWithLostRecord(world);
+  await disk.remove("/data/node-state");
+  for (let times = 0, next = disk; times < 2; times += 1) {
+    const failed = world.launch("a", "a:9092", next);
+    await assert.rejects(world.ready(failed), /setting sentinel.format=2 in/);
+    next = world.crash(failed);
+  }
+});
