@@ -41,9 +41,9 @@ for (const corrupted of ["earlier", "last"]) {
     const stale = await world.stop(nodes[3]);
     await world.pass(5_000);
     for (const value of ["earlier", "last"]) await world.send(nodes[1], "orders", value);
-    const [intact, damaged] = [world.crash(nodes[1], "lost"), world.crash(nodes[2], "lost")];
-    await corruptGroup(damaged, corrupted);
-    const [b, c] = [world.launch("b", LIST, damaged), world.launch("c", LIST, stale)];
+    const [intact, corrupt] = [world.crash(nodes[1], "lost"), world.crash(nodes[2], "lost")];
+    await corruptGroup(corrupt, corrupted);
+    const [b, c] = [world.launch("b", LIST, corrupt), world.launch("c", LIST, stale)];
     await world.pass(10_000);
     assert.deepEqual([b.failure, c.broker.describeTopic("orders")!.partitions[0]!.leader], [null, null]);
     await world.serve("a", LIST, intact);
@@ -59,9 +59,9 @@ for (const list of [null, "a:9092"]) {
     const node = await world.serve("a", list, undefined, SEGMENTS);
     await warmUp(world, node);
     for (const value of ["kept", "lost", "behind"]) await world.send(node, "orders", value);
-    const damaged = world.crash(node, "lost");
-    await corruptGroup(damaged, "lost");
-    const failed = world.launch("a", list, damaged);
+    const corrupt = world.crash(node, "lost");
+    await corruptGroup(corrupt, "lost");
+    const failed = world.launch("a", list, corrupt);
     await assert.rejects(world.ready(failed), /Corrupt file \/data\/journal .* setting sentinel.format=2 in/);
     const disk = world.crash(failed);
     assert.equal(await hasJournal(disk, "/data"), true);
