@@ -603,7 +603,7 @@ export interface DeadLetterRange extends CallOptions {
 
 /** One delivery of a job to its handler. */
 export interface Job<Data = unknown> {
-  /** Identifies the job, and is the same in every attempt until it is redriven. Use it for idempotent side effects. */
+  /** Identifies the job, and is the same in every attempt, also after a redrive. Use it for idempotent side effects. */
   readonly id: string;
   /** The record's value, parsed as JSON. It is not validated against `Data`. */
   readonly data: Data;

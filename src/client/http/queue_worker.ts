@@ -241,7 +241,7 @@ export class PollingWorker<Data> implements QueueWorker {
       const record = lease.waiting.shift()!;
       const run = this.#beginRun(lease, record.offset);
       try {
-        const id = `${lease.topic}:${record.partition}:${record.offset}`;
+        const id = jobId(this.#topic, lease.topic, record);
         const handler = this.#handler;
         await handler(run.job = jobOf(id, lease.attempt, record, run.aborter.signal));
         this.#acknowledge(lease, run);
@@ -359,6 +359,15 @@ export class PollingWorker<Data> implements QueueWorker {
   async #until(isMet: () => boolean): Promise<void> {
     while (!isMet()) await new Promise<void>((resolve) => this.#wake = resolve);
   }
+}
+
+/** A redriven job is leased from the dead-letter topic, but keeps its id. Push delivery uses the same ids. */
+function jobId(topic: string, leasedTopic: string, { partition, offset, headers }: StoredRecord): string {
+  if (leasedTopic !== topic) {
+    const origin = `${headers.get("dead-letter-partition")}:${headers.get("dead-letter-offset")}`;
+    if (/^\d{1,16}:\d{1,16}$/.test(origin)) return `${topic}:${origin}`;
+  }
+  return `${leasedTopic}:${partition}:${offset}`;
 }
 
 /** Validates a duration. Fractions are rounded up, and Infinity becomes the longest timer. */

@@ -81,13 +81,16 @@ function parseMultiStatus(body: Uint8Array | null, ids: readonly string[]): JobO
   if (Object.keys(unknown).length > 0 || failed === undefined && skipped === undefined) return null;
   const [failures = [], skips = []] = [failed, skipped];
   if (!Array.isArray(failures) || !Array.isArray(skips)) return null;
-  const jobs = ids.map(() => ACK);
+  const unlisted = [...ids];
+  const outcomes = new Map<unknown, JobOutcome>();
   for (const [id, job] of [...failures.map(parseFailure), ...skips.map((id) => [id, RELEASE] as const)]) {
-    const at = ids.indexOf(id as string);
-    if (job === null || jobs[at] !== ACK) return null;
-    jobs[at] = job;
+    const at = unlisted.indexOf(id as string);
+    if (job === null || at < 0) return null;
+    unlisted.splice(at, 1);
+    if (!outcomes.has(id)) outcomes.set(id, job);
   }
-  return jobs;
+  // The copies of a dead letter that was stored twice have the same id, and share their outcome.
+  return ids.map((id) => outcomes.get(id) ?? ACK);
 }
 
 function parseFailure(failure: unknown): readonly [id: unknown, JobOutcome | null] {

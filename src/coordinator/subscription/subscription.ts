@@ -8,6 +8,7 @@ import { asSentinelError, type SentinelError } from "../../base/errors.ts";
 import type { FairShare, Owner } from "../../base/fair_share.ts";
 import { PUSH_LIMITS } from "../../base/push_limits.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { originOf } from "../group/lease/dead_letters.ts";
 import type { AcquiredLease, AcquireRequest, PendingLeases } from "../group/lease/leases_api.ts";
 import type { PushSettings } from "../group/lease/push_settings.ts";
 import { contentBytes } from "../group/lease/read_range.ts";
@@ -183,7 +184,11 @@ export class Subscription {
   async #post(lease: AcquiredLease): Promise<PushOutcome> {
     const { queue, settings, keys, client, clock } = this.#options;
     const { topic, sourceTopic = topic, partition, ordering, attempt } = lease;
-    const jobs = lease.records.map((record) => ({ id: `${topic}:${partition}:${record.offset}`, record }));
+    const jobs = lease.records.map((record) => {
+      // A redriven job keeps its id, so that an idempotent handler does not repeat what it has already done.
+      const origin = sourceTopic === topic ? null : originOf(record);
+      return { id: origin === null ? `${topic}:${partition}:${record.offset}` : `${sourceTopic}:${origin}`, record };
+    });
     const delivery = { group: queue.groupId, topic: sourceTopic, partition, ordering, attempt, jobs };
     const { headers, body } = pushRequestOf(delivery, keys, clock.nowMs());
     const result = await client.post(headers, body, settings.timeoutMs);

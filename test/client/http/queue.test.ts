@@ -90,6 +90,23 @@ test("dead letters can be listed, purged and redriven", async () => {
   assert.deepEqual([again, await collect(queue.deadLetters())], [[[1, 1], [2, 1]], []]);
 });
 
+for (const [name, codec] of Object.entries(CODECS)) {
+  test(`${name}: a job keeps its id however often it is redriven`, async () => {
+    const queue = testClient(broker.http, {}, codec).log.queue<number>(newTopic());
+    await Promise.all(numbers(2).map((data) => queue.enqueue(data)));
+    const ids: string[] = [];
+    for (let round = 0; round < 3; round++) {
+      await queue.work(({ id, data }) => {
+        if (data === 0) return;
+        ids.push(id);
+        throw new NonRetryable("no");
+      }, QUIET).done;
+      assert.equal(await queue.redrive(), 1);
+    }
+    assert.deepEqual(ids, Array(3).fill(`${queue.topic}:0:1`));
+  });
+}
+
 test("configure does not remove a group's other topics unless it lists the topics", async () => {
   const { log } = testClient(broker.http);
   const [orders, refunds] = [log.queue(newTopic(), { group: "billing" }), log.queue(newTopic(), { group: "billing" })];

@@ -38,7 +38,8 @@ test("push retries a failing job, dead-letters it, and delivers it again after a
   await world.done(world.api.groups.queues.redrive("workers", { topic: "jobs" }));
   equal(await world.drained(), 0);
   deepEqual([world.deliveries, (await world.status()).problem], [["a@1", "a@2", "a@1"], null]);
-  equal(JSON.parse(world.endpoint.requests[2]!.body).topic, "jobs");
+  const { topic, records } = JSON.parse(world.endpoint.requests[2]!.body);
+  deepEqual([topic, records[0].id], ["jobs", "jobs:0:0"]);
 });
 
 test("push applies a 207 response to each job, and retries all of them if it is malformed", async () => {

@@ -50,9 +50,14 @@ test("pushRequestOf: webhook-id is the same for a retry, and differs between gro
   notEqual(idOf({ group: "other" }), idOf({}));
 });
 
-function respond(status: number, body: string | null = "", headers: Record<string, string> = {}) {
+function respond(
+  status: number,
+  body: string | null = "",
+  headers: Record<string, string> = {},
+  ids = ["a", "b", "c"],
+) {
   const head = { status, headers: new Map(Object.entries(headers)), isPersistent: true };
-  const outcome = outcomeOf({ kind: "response", head, body: body === null ? null : utf8(body) }, ["a", "b", "c"], 0);
+  const outcome = outcomeOf({ kind: "response", head, body: body === null ? null : utf8(body) }, ids, 0);
   return { ...outcome, kinds: outcome.jobs.map(({ kind }) => kind).join(" ") };
 }
 
@@ -77,6 +82,12 @@ test("outcomeOf: a 207 response nacks the failed jobs, releases the skipped ones
   const { jobs } = respond(207, '{"failed":[{"id":"b","delayMs":5,"reason":"busy"}],"skipped":["c"]}');
   deepEqual(jobs, [{ kind: "ack" }, { kind: "nack", reason: "busy", isDead: false, delayMs: 5 }, { kind: "release" }]);
   equal(respond(207, '{"skipped":["a","b","c"]}').health, "down");
+});
+
+test("outcomeOf: a failure applies to every job with its id", () => {
+  for (const list of ['{"id":"a"}', '{"id":"a"},{"id":"a"}']) {
+    equal(respond(207, `{"failed":[${list}]}`, {}, ["a", "b", "a"]).kinds, "nack ack nack");
+  }
 });
 
 test("outcomeOf: a malformed 207 response acknowledges nothing", () => {

@@ -5,6 +5,7 @@
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { crc32c } from "../../../bytes/crc32c.ts";
+import { decodeUtf8 } from "../../../bytes/utf8.ts";
 import type { TopicConfig } from "../../../metadata/topic_config.ts";
 import type { Topic } from "../../../partitions/topic_registry.ts";
 import type { ProducerRecord } from "../../../partitions/types.ts";
@@ -54,6 +55,14 @@ export function toDeadLetter(
     return kept ?? { key: PREFIX + name, value: ENCODER.encode(String(origin[name])) };
   });
   return { record: { key, value, headers: [...headers.slice(0, ownCount), ...added] }, partition: 0 };
+}
+
+/** Returns `partition:offset` of the original record, or null if an application wrote the dead letter without them. */
+export function originOf({ headers }: StoredRecord): string | null {
+  const origin = ["partition", "offset"]
+    .map((name) => decodeUtf8(headers.findLast(({ key }) => key === PREFIX + name)?.value ?? new Uint8Array(0)))
+    .join(":");
+  return /^\d{1,16}:\d{1,16}$/.test(origin) ? origin : null;
 }
 
 /** Other `dead-letter-*` headers belong to the application, which may also write to the dead-letter topic itself. */

@@ -7,6 +7,14 @@ import type { ClusterWorld } from "../cluster_world.ts";
 import { QueueClient } from "./queue_client.ts";
 import { jobId, JOBS_TOPIC, type QueueModel, textOf } from "./queue_model.ts";
 
+interface PushedJob {
+  readonly id: string;
+  readonly value: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly headers: readonly (readonly [name: string, value: unknown])[];
+}
+
 /** Jobs with this text in their value always fail, until the queue is drained at the end. */
 export const POISON = "poison";
 export const PUSH_HOST = "app.example";
@@ -124,7 +132,7 @@ export class PushEndpoint {
     });
   }
 
-  async #respond(jobs: readonly { readonly id: string; readonly value: string }[]): Promise<string | null> {
+  async #respond(jobs: readonly PushedJob[]): Promise<string | null> {
     const [world, random] = [this.#world, this.#random];
     world.probes.sometimes("a job was pushed");
     for (const { value } of jobs) this.#onJob(value);
@@ -138,9 +146,11 @@ export class PushEndpoint {
     }
     const failed: object[] = [];
     const skipped: string[] = [];
-    for (const { id, value } of jobs) {
+    for (const { id, value, partition, offset, headers } of jobs) {
+      // The model tracks positions, whereas a redriven job is pushed with its original id.
+      const topic = headers.some(([name]) => name === "dead-letter-offset") ? this.#model.lettersTopic : JOBS_TOPIC;
       const verdict = this.isHealthy ? "ack" : verdictOf(value, random);
-      if (verdict === "ack") this.#model.onHandled(id);
+      if (verdict === "ack") this.#model.onHandled(jobId(topic, partition, offset));
       else if (verdict === "release") skipped.push(id);
       else failed.push({ id, deadLetter: verdict === "dead" });
     }
