@@ -18,8 +18,6 @@ async function start(list: string, settings: Partial<Settings> = SOON, seed = 1)
   const nodes = await world.bootstrap(list, settings);
   await world.done(nodes[1].broker.createTopic("orders", { assignment: [[1, 2, 3]] }));
   await world.send(nodes[1], "orders", "old");
-  // Replacement needs feature level 1, which the controller commits shortly after the bootstrap.
-  await world.pass(2 * LIMITS.membershipCheckMs);
   const empty = (name: string): OperatedNode => world.launch(name, list, undefined, settings);
   return { world, nodes, empty };
 }

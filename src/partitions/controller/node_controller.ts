@@ -91,6 +91,7 @@ export class NodeController {
 
   /** Discards the target voters, which may be stale. The controller chooses them again once its metadata is current. */
   resetVoters(): void {
+    this.#raiseFeatureLevel();
     this.#options.metadata.setMembers([]);
     this.#reconcileVoters().catch(ignoreExpected);
   }
