@@ -119,9 +119,10 @@ deepTest("corruption of a different LSM partition on each node is repaired, and 
 deepTest("a partition directory that is deleted on a running node is rebuilt", async () => {
   const { world, nodes } = await clusterWithRecord({ ...SEGMENTS, segmentBytesMin: 100 }, { "segment.bytes": "200" });
   await world.pass(3_000);
-  await nodes[2].disk.rename("/data/orders-0", "/data/deleted");
+  const follower = nodes[1].broker.describeTopic("orders")!.partitions[0]!.leader === 2 ? nodes[3] : nodes[2];
+  await follower.disk.rename("/data/orders-0", "/data/deleted");
   for (let at = 0; at < 6; at++) await world.send(nodes[1], "orders", `record ${at}`);
   await world.pass(10_000);
   assert.deepEqual((await world.done(nodes[1].broker.placement.status())).troubles, []);
-  assert.notEqual(await nodes[2].disk.status("/data/orders-0"), null);
+  assert.notEqual(await follower.disk.status("/data/orders-0"), null);
 });

@@ -96,8 +96,6 @@ const REQUESTS: readonly RequestCase[] = [
 const FILTERED: Readonly<Record<string, readonly string[]>> = {
   // Without Delete, a client can still cancel its own scheduled records.
   "delete topic": ["HTTP DELETE /v1/topics/:topic/scheduled/:id"],
-  // Only a group that has queue settings needs AlterConfigs to be deleted.
-  "alter_configs group": ["native deleteGroup", "HTTP DELETE /v1/groups/:group"],
   "describe topic": [
     ...["DeleteTopics", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
     ...["OffsetFetch", "Produce"].map(kafka),
