@@ -69,6 +69,10 @@ export class HttpTransport {
    * neither outside a request.
    */
   constructor(url: string, options: ClientOptions, codec: RecordCodec, platform: ClientPlatform) {
+    // The URL usually comes from an environment variable, which may be unset.
+    if (typeof url !== "string" || url === "") {
+      throw new ClientError("invalid_parameter", "The broker URL must be a string such as http://localhost:8080");
+    }
     this.#bases = url.split(/,\s*(?=https?:)/).map((each) => {
       const { href, search, hash, protocol, username, password } = new URL(each);
       if (!/^https?:$/.test(protocol) || username + password !== "") {

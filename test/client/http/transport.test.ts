@@ -126,6 +126,9 @@ test("HttpClient constructor throws for an invalid URL or token", () => {
       () => scripted([], { token: "a\nb" }),
     ]
   ) assert.throws(create, TypeError);
+  for (const url of [undefined!, ""]) {
+    assert.throws(() => new HttpClient(url, {}, jsonCodec, null!), { code: "invalid_parameter" });
+  }
 });
 
 test("transport fails over to the next node on an error, but not on success or 429", async () => {
