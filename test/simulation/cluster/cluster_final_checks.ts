@@ -64,6 +64,7 @@ export async function finishCluster(
   await readEverything(world, client, 1);
   for (const host of world.hosts) {
     if (world.violation !== null) return;
+    await awaitRepairs(world);
     await host.stop();
     await readEverything(world, client, 3);
     host.start();
@@ -96,6 +97,20 @@ async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<vo
   world.probes.sometimes("a corrupt replica was rebuilt", quarantined.length > 0);
   world.probes.sometimes("a corrupt metadata log was rebuilt", has(METADATA_TOPIC));
   world.probes.sometimes("a corrupt LSM store was replaced", has(`${LSM_DIRECTORY}.`));
+}
+
+/**
+ * A replica with a torn write has no vote until it is repaired (`raft/repair.ts`), so stopping another one of three would
+ * be a second failure.
+ */
+function awaitRepairs(world: ClusterWorld): Promise<void> {
+  const suspects = () =>
+    world.hosts.flatMap(({ name, replicas }) =>
+      [...replicas.values()]
+        .filter(({ isClosed, policy }) => !isClosed && policy.isSuspect && policy.members!.voters.length >= 3)
+        .map(({ place }) => `${place.topic}-${place.partition} on ${name}`)
+    );
+  return world.eventually(() => `${suspects()[0]} is not repaired`, () => suspects().length === 0);
 }
 
 /** A leader announcement that was lost must be repeated, or a node sends its clients to the wrong leader forever. */
