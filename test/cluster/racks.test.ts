@@ -2,7 +2,7 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
-import { INTERNAL_TOPICS } from "../../src/metadata/internal_topics.ts";
+import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import { produce, values } from "../broker/broker_fixture.ts";
 import { deepTest } from "../test_size.ts";
 import { type OperatedNode, OperatorFixture } from "./operator_fixture.ts";
@@ -55,7 +55,7 @@ deepTest(
   async () => {
     const world = new OperatorFixture();
     const node = (await start(world, "aabbcc"))[0]!;
-    await world.until(() => toleratesRackLoss(node, INTERNAL_TOPICS), "the internal topics to be spread");
+    await world.until(() => toleratesRackLoss(node, [OFFSETS_TOPIC]), "the internal topics to be spread");
     await world.done(node.broker.routed.createTopic("placed", { partitions: 2 }));
     await world.done(node.broker.routed.alterTopic("placed", { partitions: 4 }));
     equal(toleratesRackLoss(node, ["placed"]), true);
@@ -66,7 +66,7 @@ deepTest(
     await world.done(node.broker.placement.balance(false));
     await world.until(() => toleratesRackLoss(node, ["manual", "placed"]), "the balance");
     await world.remove(node, 6);
-    equal(toleratesRackLoss(node, ["manual", "placed", ...INTERNAL_TOPICS]), true);
+    equal(toleratesRackLoss(node, ["manual", "placed", OFFSETS_TOPIC]), true);
   },
 );
 
@@ -86,7 +86,7 @@ deepTest(
       world.done(broker.groups.commitOffsets("g", NO_MEMBER, [{ ...POSITION, offset }]));
     await produceToAll("orders", "before");
     await commit(1);
-    await world.until(() => toleratesRackLoss(survivor, ["orders", ...INTERNAL_TOPICS]), "the topics to be spread");
+    await world.until(() => toleratesRackLoss(survivor, ["orders", OFFSETS_TOPIC]), "the topics to be spread");
     await world.pass(5_000);
     const { voters } = await world.done(broker.placement.status());
     ok(voters.filter((id) => id <= 4).length === 2 && voters.length === 5, `The voters are ${voters}`);
