@@ -37,7 +37,7 @@ function isBehind({ oldestReadyMs, paused }: QueueSummary): boolean {
 export function queueAlerts(name: string, queue: QueueSummary): Alert[] {
   const { depth, expired, oldestReadyMs, paused, problem } = queue;
   const alerts: Alert[] = [];
-  const add = (kind: Alert["kind"], text: string) => alerts.push({ kind, text, link: linkTo("groups", name) });
+  const add = (kind: "bad" | "warn", text: string) => alerts.push({ kind, text, link: linkTo("groups", name) });
   const waiting = `${plural(depth.ready, "job")} waiting for up to ${formatDuration(oldestReadyMs ?? 0)}`;
   if (problem !== null) add("bad", `${name}: ${problem}`);
   if (isUnattended(queue)) add("bad", `${name} has ${waiting}, and no active worker`);

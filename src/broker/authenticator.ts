@@ -206,7 +206,7 @@ export class Authenticator {
     if (known !== undefined) return known;
     // The salt comes from the secret, so that it is the same on every node and after a restart, like a real one.
     const encoder = new TextEncoder();
-    const key = encoder.encode(this.#options.adminPasswords[0]);
+    const key = encoder.encode(this.#options.adminPasswords[0]!);
     const salt = hmac(sha256, key, encoder.encode(`fake salt ${mechanism} ${name}`)).subarray(0, SALT_BYTES);
     return { salt, iterations: LIMITS.scramIterationsMin, keys: [] };
   }
