@@ -67,11 +67,13 @@ export class HostileClient {
       const { error, offsets } = await broker.groups.fetchOffsets(group, null, { includeNegative: true });
       if (error === "invalid_group_id") continue;
       equal(error, null);
-      const stored = new Map(offsets.map(({ partition, committed }) => {
+      const stored = new Map(offsets.map(({ topic, partition, committed }) => {
         const { offset, leaderEpoch, metadata } = committed!;
-        return [partition, { offset, leaderEpoch, metadata }];
+        return [`${topic} ${partition}`, { offset, leaderEpoch, metadata }];
       }));
-      for (const [partition, expected] of this.#offsets.get(group) ?? []) deepEqual(stored.get(partition), expected);
+      for (const [partition, expected] of this.#offsets.get(group) ?? []) {
+        deepEqual(stored.get(`${TOPIC} ${partition}`), expected);
+      }
       const description = await broker.groups.describe(group);
       const { members = [], leases = [], generation = 0 } = typeof description === "string" ? {} : description ?? {};
       state.push({
@@ -123,10 +125,11 @@ export class HostileClient {
     if (retentionMs < 0) { for (const each of offsets) each.leaderEpoch = random.pick([-1, 0, INT32_MAX, -INT32_MAX]); }
     const claim = { memberId: "", instanceId: null, generation: -1 };
     const outcomes = await groups.commitOffsets(group, claim, offsets, { retentionMs });
-    for (const [at, { partition, offset, leaderEpoch, metadata }] of offsets.entries()) {
+    for (const [at, { topic, partition, offset, leaderEpoch, metadata }] of offsets.entries()) {
       const { error } = outcomes[at]!;
       if (error === null) {
-        before.set(partition, { offset, leaderEpoch, metadata });
+        // Other topics can be deleted with their offsets.
+        if (topic === TOPIC) before.set(partition, { offset, leaderEpoch, metadata });
         this.acknowledged.add("offset");
       } else if (ERRORS[error].httpStatus >= 500) return;
     }
