@@ -103,9 +103,9 @@ test("repeating an item does not multiply a Kafka response", async () => {
 });
 
 /** Serves connections of a user without ACLs, who may use 2 MiB of request memory. */
-async function openNobody() {
+async function openUnprivileged() {
   const opened = await openOrders();
-  const broker = opened.broker.forCaller(aclAuthorizer(() => [], { kind: "user", name: "nobody" }, () => null));
+  const broker = opened.broker.forCaller(aclAuthorizer(() => [], { kind: "user", name: "unprivileged" }, () => null));
   const { clock } = opened;
   const requestMemory = createRequestMemory(4 * MIB);
   const fetchSessions = new FetchSessions({ clock, random: platform.random });
@@ -128,23 +128,23 @@ async function openNobody() {
 }
 
 test("a Fetch for a topic that the caller may not read creates no session", async () => {
-  await using nobody = await openNobody();
-  ok((await nobody.send(requestFrame(fetchApi, 12, fetchOf("orders", [0])))).written.length > 0);
-  equal(nobody.fetchSessions.sessionCount, 0);
+  await using unprivileged = await openUnprivileged();
+  ok((await unprivileged.send(requestFrame(fetchApi, 12, fetchOf("orders", [0])))).written.length > 0);
+  equal(unprivileged.fetchSessions.sessionCount, 0);
 });
 
 test("an unread response is charged to its principal until the connection closes", async () => {
-  await using nobody = await openNobody();
-  const { send, requestMemory, lines } = nobody;
+  await using unprivileged = await openUnprivileged();
+  const { send, requestMemory, lines } = unprivileged;
   const request = requestFrame(
     metadataApi,
     1,
     { topics: list(14, (at) => ({ name: `${at}`.padEnd(32_000) })) } as never,
   );
   const stalled = await send(request, true);
-  ok(requestMemory.usedBy("nobody") > 14 * 32_000);
+  ok(requestMemory.usedBy("unprivileged") > 14 * 32_000);
   equal((await send(request)).closed, "closed");
-  match(lines.join(), /Metadata request rejected: nobody has \d+ bytes of request memory/);
+  match(lines.join(), /Metadata request rejected: unprivileged has \d+ bytes of request memory/);
   const native = await send(nativeFrame("metadata", { topics: Array(5_000).fill("a") }));
   match(new TextDecoder().decode(Uint8Array.from(native.written)), /overloaded/);
   stalled.close();
@@ -154,8 +154,8 @@ test("an unread response is charged to its principal until the connection closes
 });
 
 test("gRPC and native reads are charged for the decompressed size of a batch", async () => {
-  await using nobody = await openNobody();
-  const { broker, requestMemory, clock } = nobody;
+  await using unprivileged = await openUnprivileged();
+  const { broker, requestMemory, clock } = unprivileged;
   const zeros = buildRecordBatch([{ key: null, value: new Uint8Array(5 * MIB), headers: [] }], {
     nowMs: clock.nowMs(),
   });
@@ -165,7 +165,7 @@ test("gRPC and native reads are charged for the decompressed size of a batch", a
   while (statusIn(grpc.frames.lines, 1) === "no status" && !grpc.frames.data.has(1)) await grpc.drain();
   match(statusIn(grpc.frames.lines, 1), /^14 .*request memory/);
   const fetch = nativeFrame("fetch", { topic: "bomb", partition: 0, offset: 0 }).subarray(4);
-  const [reply] = await new NativeSession({ ...nobody.services, broker }).handle(
+  const [reply] = await new NativeSession({ ...unprivileged.services, broker }).handle(
     fetch,
     null,
     new RequestCost(requestMemory),
@@ -175,9 +175,9 @@ test("gRPC and native reads are charged for the decompressed size of a batch", a
 });
 
 test("HTTP charges documents before parsing them, and error lists until they are read", async () => {
-  await using nobody = await openNobody();
-  const { requestMemory } = nobody;
-  const app = createHttpApp({ ...nobody.services, requestMemory });
+  await using unprivileged = await openUnprivileged();
+  const { requestMemory } = unprivileged;
+  const app = createHttpApp({ ...unprivileged.services, requestMemory });
   const post = (path: string, body: unknown): Promise<Response> => {
     const headers = { "content-type": "application/json" };
     const request = new Request(`http://localhost${path}`, { method: "POST", headers, body: JSON.stringify(body) });
@@ -193,9 +193,9 @@ test("HTTP charges documents before parsing them, and error lists until they are
 });
 
 test("an HTTP body that continues after its request has failed is not charged", async () => {
-  await using nobody = await openNobody();
-  const { requestMemory } = nobody;
-  const app = createHttpApp({ ...nobody.services, requestMemory });
+  await using unprivileged = await openUnprivileged();
+  const { requestMemory } = unprivileged;
+  const app = createHttpApp({ ...unprivileged.services, requestMemory });
   const headers = { "content-type": "application/json" };
   const request = new Request("http://localhost/v1/acls", { method: "POST", headers });
   let onChunk = (_count: number): void => {};

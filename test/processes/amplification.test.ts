@@ -46,8 +46,8 @@ async function peakBytes(pid: number): Promise<number> {
 
 /** Sends `bytes`, and waits for the first byte of the response or the end of the connection. Reads no further. */
 async function send(client: RawSocket, protocol: Amplifier["protocol"], { token }: Scene, bytes: Uint8Array) {
-  if (token !== null && protocol === "kafka") await client.signInKafka("attacker");
-  if (token !== null && protocol === "native") await client.signInNative(token);
+  if (token !== null && protocol === "kafka") await client.authenticateKafka("attacker");
+  if (token !== null && protocol === "native") await client.authenticateNative(token);
   client.socket.write(bytes);
   if (protocol !== "grpc") return void await client.read(1);
   while (true) {
@@ -66,7 +66,7 @@ async function prepare(
     nowMs: Date.now(),
   });
   using attacker = new RawSocket(broker.binary);
-  await attacker.signInNative(token);
+  await attacker.authenticateNative(token);
   const bomb = await compressBatch(zeros, "gzip", compression);
   match(String(await attacker.call(requestFrame("produce", { topic: OWN, partition: 0, batch: bomb.bytes }))), /acks/);
   await admin.produce({ topic: OWN, partition: 0 }, createRecords(500, 1_000));

@@ -64,7 +64,7 @@ deepTest("a principal produces and consumes while another announces large reques
   const frames: RawSocket[] = [];
   while (frames.length < LIMITS.binaryBytesMax / (256 * 1024)) {
     frames.push(sockets.open(binary));
-    await frames.at(-1)!.signInNative(token);
+    await frames.at(-1)!.authenticateNative(token);
   }
   for (const { socket } of frames) socket.write(Buffer.of(1, 0, 0, 0, 0x53));
   await Promise.race(frames.map((client) => client.read(1)));

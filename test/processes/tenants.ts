@@ -64,13 +64,13 @@ export class RawSocket implements Disposable {
     return (await this.read(length.readInt32BE()))!;
   }
 
-  async signInKafka(user: string): Promise<void> {
+  async authenticateKafka(user: string): Promise<void> {
     await this.call(requestFrame(saslHandshakeApi, 1, { mechanism: "PLAIN" }));
     const authBytes = Buffer.from(`\0${user}\0${PASSWORD}`);
     equal((await this.call(requestFrame(saslAuthenticateApi, 0, { authBytes }))).readInt16BE(4), 0);
   }
 
-  async signInNative(token: string): Promise<void> {
+  async authenticateNative(token: string): Promise<void> {
     await this.call(nativeFrame("hello", { versions: [1], client: "test", token }));
   }
 
@@ -117,7 +117,7 @@ export async function startTenants(own: string, partitions: number) {
 /** Uses new connections, and requests that are large enough to be charged. Nothing is retried. */
 async function produceAndConsume({ binary, http }: { binary: string; http: string }, token: string): Promise<void> {
   using kafka = new RawSocket(binary);
-  await kafka.signInKafka(VICTIM);
+  await kafka.authenticateKafka(VICTIM);
   assertSuccess("produce", await kafka.call(produceRequest(VICTIM, 0, createBatch(1, 20_000).bytes)));
   assertSuccess("fetch", await kafka.call(fetchRequest(VICTIM, 0, 0, 1)));
   const headers = { authorization: `Bearer ${token}` };

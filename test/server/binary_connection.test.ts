@@ -514,17 +514,17 @@ test("BinaryListener counts its connections and rejects those above the limit", 
 test("BinaryListener evicts unauthenticated connections, when their pool or the listener is full", async () => {
   const { session, lines, open } = await listen(4, 10, { authRequired: true, unauthenticatedConnectionsMax: 2 });
   Object.assign(session, { isSignedIn: true });
-  const signIn = async (): Promise<FakeConnection> => {
+  const authenticate = async (): Promise<FakeConnection> => {
     const connection = open();
     connection.send(request(1));
     await turns();
     return connection;
   };
-  const known = await signIn();
+  const known = await authenticate();
   const silent = [open(), open(), open()];
   await turns();
   deepEqual([known, ...silent].map(({ closed }) => closed), ["no", "aborted", "no", "no"]);
-  const later = [await signIn(), await signIn(), await signIn()];
+  const later = [await authenticate(), await authenticate(), await authenticate()];
   deepEqual([known, ...later, ...silent].map(({ closed }) => closed === "no"), [
     true,
     true,

@@ -36,7 +36,12 @@ export class Maintenance {
       new Retention({
         topics,
         clock,
-        retainedOffsets,
+        retainedOffsets: (topic) =>
+          retainedOffsets(topic).catch((thrown: unknown) => {
+            const { code, message } = asSentinelError(thrown);
+            onError(new SentinelError(code, `Retention of ${topic} is postponed until its queues respond: ${message}`));
+            throw thrown;
+          }),
         everyMs: settings.retentionCheckMs,
         onError: () => counters.errors += 1,
       }),
