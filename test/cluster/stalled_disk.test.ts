@@ -67,6 +67,8 @@ async function startCold() {
   const first = await world.ready(await world.serve("n1", "n1,n2,n3", await world.stop(nodes[1])));
   await world.done(first.broker.routed.placement.electPreferred("orders", 0));
   await world.until(() => [first, nodes[2]].every((node) => leaderOf(node) === 1), "node 1 to lead again");
+  // A new leader serves clients once it has committed a record in its epoch.
+  await world.pass(100);
   const hangReads = ({ disk }: OperatedNode): void => void (disk.beforeRead = () => new Promise(() => {}));
   return { world, first, nodes, hangReads };
 }
