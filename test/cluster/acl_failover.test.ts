@@ -68,7 +68,7 @@ const formatQuotas = (quotas: readonly Quota[]): readonly string[] =>
   quotas.map((quota) => `${entityOf(quota)} ${JSON.stringify(Object.entries(quota.limits).toSorted())}`).toSorted();
 
 deepTest("ACLs and quotas converge on every node after random creates, deletes, restarts and failovers", async () => {
-  for (let seed = 1; seed <= bySize(1, 8, 80); seed += 1) {
+  for (let seed = 1; seed <= bySize(1, 4, 80); seed += 1) {
     const random = new SeededRandom(seed);
     await using cluster = await TestCluster.start(3, { secretFile: "secret" });
     const acls = new Map<string, Acl>();

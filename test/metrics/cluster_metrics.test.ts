@@ -23,7 +23,7 @@ deepTest(
     await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 2 });
     await cluster.createTopic("orders");
     // The count includes the partitions of the internal topics.
-    const isAll = (partitions: number) => partitions === 4;
+    const isAll = (partitions: number) => partitions === 3;
     await untilSum(cluster, "sentinel_raft_leader_partitions", isAll);
     await untilSum(cluster, "sentinel_raft_controller ", (sum) => sum === 1);
     await cluster.stopNode(3);

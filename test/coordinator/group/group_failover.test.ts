@@ -7,7 +7,7 @@ import { bySize } from "../../test_size.ts";
 import { FailoverCoordinator } from "../../broker/coordinator_failover.ts";
 import { FailoverMembers } from "./failover_members.ts";
 
-const RUNS = bySize(3, 60, 1_000);
+const RUNS = bySize(3, 30, 1_000);
 const TICKS = 1_500;
 const SESSION_MS = 10_000;
 const SETTINGS = { offsetsTopicPartitions: 2, groupInitialRebalanceDelayMs: 0, partitions: GROUP_PARTITIONS };

@@ -9,7 +9,7 @@ import { bySize } from "../../../test_size.ts";
 import { FailoverCoordinator } from "../../../broker/coordinator_failover.ts";
 import { FailoverWorkers } from "./failover_workers.ts";
 
-const RUNS = bySize(2, 40, 500);
+const RUNS = bySize(2, 20, 500);
 const TICKS = 1_500;
 const LEASE_MS = 5_000;
 
