@@ -218,7 +218,8 @@ test("produceIdempotent stores each record once and returns stable results after
     deepEqual(await allValues(opened.broker, 2), [...SENT.filter(isFirst), ...SENT.filter((text) => !isFirst(text))]);
     effects = crashAfter;
   }
-  ok(effects > 60, `only ${effects} effects`);
+  // The LSM engine needs fewer disk operations than segments.
+  ok(effects > 40, `only ${effects} effects`);
 });
 
 /** Crashes after `limit` disk operations. Returns the disk image, or null if all requests finished before that. */
