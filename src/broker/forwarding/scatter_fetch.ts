@@ -13,6 +13,8 @@ export interface ScatterFetchOptions {
   /** Sends one fetch to one node, which may be this one. */
   readonly fetchFrom: (leader: NodeId, request: FetchRequest) => Pending<readonly FetchedPartition[]>;
   readonly clock: Clock;
+  /** Catches up with the controller's metadata, if that is possible. */
+  readonly refreshMetadata: () => Promise<void>;
   /** Returns null if no leader is known. */
   readonly leaderOf: (partition: FetchPartition) => NodeId | null;
 }
@@ -49,6 +51,11 @@ export class ScatterFetch {
       const isExpired = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
       const isComplete = !results.some(isNotLeader) || results.some(({ batches }) => batches.length > 0);
       if (isComplete || isExpired || this.#isCanceled || forwarder.isClosed) {
+        // A leader also ends the wait when the topic gains partitions, which this node may not know of yet.
+        const mayHaveGrown = this.#request.partitionsKnown !== undefined && !this.#isCanceled &&
+          clock.monotonicMs() - startedMs < this.#request.waitMs &&
+          results.every(({ batches, error }) => batches.length === 0 && error === undefined);
+        if (mayHaveGrown) await this.#options.refreshMetadata();
         return limitBytes(results, this.#request.maxBytes);
       }
       this.#partitions = this.#partitions.map((partition, at) =>

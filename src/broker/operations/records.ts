@@ -448,6 +448,7 @@ function scatterFetch(node: BrokerNode, request: FetchRequest): PendingFetch {
     forwarder,
     clock: node.platform.clock,
     leaderOf,
+    refreshMetadata: () => node.controllerClient.refresh(),
     fetchFrom: (leader, part) => router.call(leader, RECORD_RPCS.fetch, [part], part.waitMs + LIMITS.forwardTimeoutMs),
   });
   return { result: scatter.run(), cancel: () => scatter.cancel() };
