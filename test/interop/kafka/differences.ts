@@ -150,7 +150,8 @@ const SETTINGS: readonly ExpectedDifference[] = [
   },
   {
     step: ANY,
-    path: /\.Configs\[(?:durability|storage\.engine|flush\.interval\.ms|dedup\.window\.ms)\]$/,
+    path:
+      /\.Configs\[(?:durability|storage\.engine|flush\.interval\.ms|dedup\.window\.ms|retention\.unfinished\.enable)\]$/,
     kafka: ABSENT,
     reason: "Sentinel-specific configs",
   },

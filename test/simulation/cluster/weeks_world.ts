@@ -7,6 +7,7 @@ import { partitionName } from "../../../src/base/ids.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { OFFSETS_TOPIC } from "../../../src/metadata/internal_topics.ts";
+import { DATA_PATH } from "../hosts/host.ts";
 import { NoGrowth } from "./checkers/no_growth.ts";
 import { ClusterClient } from "./cluster_client.ts";
 import { ClusterWorld } from "./cluster_world.ts";
@@ -45,7 +46,7 @@ export class WeeksWorld extends ClusterWorld {
     for (let day = 0; day < DAYS; day++) {
       await this.#work(day);
       await this.sleep(CHECK_MS);
-      growth.observe(this.hosts.flatMap(sizesOf));
+      growth.observe(this.hosts.flatMap((host) => sizesOf(host, this.configuration.journalBytes)));
       for (const host of this.hosts) if (host !== restarted) this.#checkProducers(host);
       if (random.chance(1, 8) && this.decides(`restart ${day}`, restarted.name)) restarted.kill();
       this.scheduler.skip(DAY_MS * 1_000);
@@ -109,10 +110,13 @@ export class WeeksWorld extends ClusterWorld {
   }
 }
 
-function sizesOf({ name, volume, process, replicas }: NodeHost): [string, number][] {
+function sizesOf({ name, volume, process, replicas }: NodeHost, journalBytesMax: number): [string, number][] {
+  // The journal takes weeks of this load to reach its fixed size.
+  const journal = volume.find(`${DATA_PATH}/journal`);
+  const journalBytes = journal?.kind === "file" ? Math.min(journal.visible.sizeBytes, journalBytesMax) : 0;
   const sizes: [string, number][] = [
     ["files", volume.filePaths().length],
-    ["disk KiB", (volume.capacityBytes - volume.freeBytes) >> 10],
+    ["disk KiB", (volume.capacityBytes - volume.freeBytes - journalBytes) >> 10],
     ["open files", process!.disk.openFiles],
     ["connections", process!.host.openConnections],
     ["timers", process!.clock.pendingTimers],
