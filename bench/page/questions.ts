@@ -18,6 +18,7 @@ export interface Question {
 }
 
 const RECORDS: Metric = { unit: "records/s", better: "higher" };
+const JOBS: Metric = { unit: "jobs/s", better: "higher" };
 const MEGABYTES_PER_SECOND: Metric = { unit: "MB/s", better: "higher" };
 const MILLISECONDS: Metric = { unit: "ms", better: "lower" };
 const MEGABYTES: Metric = { unit: "MB", better: "lower" };
@@ -26,6 +27,7 @@ const KAFKA_BOTH = bothDurabilityLevels("Kafka");
 const NATS_BOTH = bothDurabilityLevels("NATS");
 const KAFKA = pair("Sentinel", "Kafka");
 const REDIS = pair("Sentinel (fsync)", "Redis Streams (fsync)");
+const BULLMQ = pair("Sentinel (fsync)", "BullMQ (fsync)");
 const HANDLER = { ...pair("Sentinel (fsync)", "Parse-only handler"), isInternal: true };
 const ENGINES = { ...pair("LSM engine", "Segments"), isInternal: true };
 
@@ -124,18 +126,35 @@ export const QUESTIONS: readonly Question[] = [
     id: "small-writes",
     title: "Unbatched writes on three nodes",
     setup: `Each request carries one 1 KB record to the leader of a random partition (a stream, in NATS JetStream) with
-      three replicas. A small C client keeps 64 requests in flight for 3 seconds per round. Sentinel receives Kafka
+      three replicas. A small C client keeps 64 requests in flight. Sentinel receives Kafka
       Produce requests and uses its default storage engine, segments.`,
     cases: cases("nats-cluster", NATS_BOTH, RECORDS, {
       "1p_records_per_s": "1 partition",
-      "10p_records_per_s": "10 partitions",
-      "100p_records_per_s": "100 partitions",
+      "30p_records_per_s": "30 partitions",
+      "300p_records_per_s": "300 partitions",
+      one_node_300p_records_per_s: "300 partitions, one node",
     }),
     hasSharedScale: true,
     notes: () =>
-      `Sentinel syncs each partition's segment file separately. Concurrent writes to one partition share an fsync, but
-      when the same load is spread over many partitions, nearly every record needs its own fsync on each replica. If
-      your load looks like this, batch records in the producer, use fewer partitions or try the LSM engine.`,
+      `Small writes to all partitions of a Sentinel node share one fsync of its
+      [journal](../docs/storage.md#the-journal). By default, NATS syncs only every two minutes, so it can lose
+      acknowledged records in a power failure.`,
+  },
+  {
+    id: "job-queue",
+    title: "Job queue",
+    setup: `64 producers enqueue small jobs on one node, and a worker with a concurrency of 100 runs a handler that does
+      nothing. Latency is the time from \`enqueue\` to the handler on an idle queue. Redis runs with
+      \`appendfsync always\`, so both systems sync a job when it is enqueued, delivered and acknowledged.`,
+    cases: [
+      ...cases("queue", BULLMQ, JOBS, { jobs_per_s: "One job per call", bulk_jobs_per_s: "100 jobs per call" }),
+      ...cases("queue", BULLMQ, MILLISECONDS, {
+        latency_p50_ms: "Median latency",
+        latency_p99_ms: "99th percentile latency",
+      }),
+    ],
+    hasSharedScale: false,
+    notes: () => `The producers and the worker share one process, which competes with the server for the CPU.`,
   },
   {
     id: "http-produce",
@@ -209,7 +228,7 @@ export const SUMMARY_CASES: readonly Case[] = [
   ...cases("kafka-cluster", KAFKA_BOTH, RECORDS, { "1000b_records_per_s": "Produce 1 KB records, three nodes" }),
   ...cases("kafka-peer", KAFKA_BOTH, MILLISECONDS, { end_to_end_p50_ms: "Median end-to-end latency, one node" }),
   ...cases("nats-cluster", NATS_BOTH, RECORDS, {
-    "100p_records_per_s": "Unbatched writes, 100 partitions, three nodes",
+    "300p_records_per_s": "Unbatched writes, 300 partitions, three nodes",
   }),
   ...cases("kafka-peer", KAFKA, MILLISECONDS, { start_ms: "Startup time" }),
   ...cases("kafka-peer", KAFKA, MEGABYTES, { after_load_mb: "Memory after load, one node" }),

@@ -4,7 +4,7 @@
  * node. NATS is measured with its defaults and with `sync_interval: always`. One C program generates the load for all.
  * With 300 partitions on three nodes, it also counts device flushes and measures librdkafka's latency at a fixed rate.
  *
- * The systems run one at a time and start anew in every pass, because background work such as checkpoints would slow
+ * The systems run one at a time and restart in every pass, because background work such as checkpoints would slow
  * down another system and count as its flushes.
  *
  * Requires Linux, `cc`, Python and `nats-server` (`go install github.com/nats-io/nats-server/v2@v2.15.3`). The smoke run
