@@ -58,7 +58,7 @@ export function plural(count: number, noun: string): string {
 const TIME_UNITS = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], ["second", 1_000]] as const;
 const SIZE_UNITS = [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10]] as const;
 
-/** Formats a duration that somebody configured, such as `7 days` or `1.5 hours`. */
+/** Formats a configured duration, such as `7 days` or `1.5 hours`. */
 export function formatInterval(ms: number): string {
   const [unit, size] = TIME_UNITS.find(([, each]) => ms >= each) ?? [];
   if (size === undefined) return `${ms} ms`;

@@ -11,7 +11,7 @@ import { node } from "./state.ts";
 import { Table } from "./table.tsx";
 import { usePolling } from "./use_polling.ts";
 
-/** Ready jobs that nobody has taken for this long have no worker. It is longer than the period of a minutely cron job. */
+/** A queue has no worker if its ready jobs have waited this long. It exceeds the one-minute period of a cron job. */
 const UNATTENDED_MS = 90_000;
 /** If a job has waited this long although workers are busy, they are not keeping up. */
 const BEHIND_MS = 300_000;

@@ -4,7 +4,7 @@ import type { MintOptions, TokenRule } from "../../src/client/http/mint_interfac
 
 export type * from "../../src/client/http/mint_interface.ts";
 
-// The broker enforces the same limits. Checking them here reports a mistake where it is made.
+// The broker enforces the same limits. Checking them here reports the error to the code that mints the token.
 const RULES_MAX = 16;
 const SUBJECT = /^[^\p{Cc}\p{Zl}\p{Zp}]{1,255}$/u;
 const TTL_SECONDS_MAX = 86_400;

@@ -111,7 +111,7 @@ function zeroCounts(): Record<AuditEvent, number> {
   return { authenticated: 0, authentication_failed: 0, throttled: 0, denied: 0, changed: 0 };
 }
 
-/** Tells apart the credentials of one owner, so that the use of a leaked token is not hidden by its replacement. */
+/** Distinguishes the credentials of one owner, so that the use of a leaked token is not hidden by its replacement. */
 function credentialOf(principal: Principal): string {
   return principal.kind === "token" ? principal.id : principal.kind;
 }

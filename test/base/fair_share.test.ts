@@ -16,7 +16,7 @@ test("FairShare gives each owner half of what the others leave free", () => {
   assert.equal(share.used, 375);
 });
 
-test("FairShare limits the null owner only by the capacity, which nobody exceeds", () => {
+test("FairShare limits the null owner only by the capacity, which no owner exceeds", () => {
   const share = new FairShare(10, "groups");
   assert.equal(fill(share, "a"), 5);
   assert.equal(fill(share, null), 5);

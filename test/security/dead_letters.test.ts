@@ -47,7 +47,7 @@ test("dead letters stay in their topic until the last poller may create and writ
   deepEqual(await values(broker, DEAD), ["a"]);
 });
 
-test("a queue acts as whoever stored its settings last, and stops when that token is revoked", async () => {
+test("a queue acts as the principal that last stored its settings, and stops when that token is revoked", async () => {
   await using opened = await openBroker(SECURED);
   const { broker } = opened;
   for (const value of ["a", "b"]) await produce(broker, "orders", value);

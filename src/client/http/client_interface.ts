@@ -381,7 +381,7 @@ export interface Queue<Data = unknown> {
   readonly topic: string;
   readonly group: string;
   /**
-   * Adds a job, and resolves when the broker has stored it. Calls that are made together share a request, and keep their
+   * Adds a job, and resolves when the broker has stored it. Concurrent calls share a request, and keep their
    * order, unless they have a `signal`.
    *
    * @throws {ClientError} `invalid_record` if JSON cannot represent `data`, or `too_large`.

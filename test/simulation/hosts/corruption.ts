@@ -53,7 +53,7 @@ export async function corruptHost({ world, host, random }: Injection, onCorrupt:
   host.start();
 }
 
-/** Damages one of the newest groups, which may hold the only synced copy of a record, or the whole file. */
+/** Corrupts one of the newest groups, which may hold the only synced copy of a record, or the whole file. */
 function corruptJournal(volume: Volume, path: string, random: SimulatedRandom, { isDown }: { isDown: boolean }): void {
   const bytes = bytesOf(volume, path);
   if (isDown && random.chance(1, 6)) return truncateOnVolume(volume, path, random.below(bytes.length));

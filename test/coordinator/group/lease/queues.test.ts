@@ -164,7 +164,7 @@ test("redrive stops at its end, and a job that fails again keeps its origin", as
   deepEqual(await (await fixture.restart()).depth(), {});
 });
 
-test("offsets expire only in a group that has no settings and that nobody polls", async () => {
+test("offsets expire only in a group that has no settings and that no worker polls", async () => {
   await using fixture = await open({ offsetsRetentionMinutes: 30 });
   const { broker, clock } = fixture;
   const [polled, configured, idle] = ["polled", "configured", "idle"].map((id) => new TestQueue(broker, id));
