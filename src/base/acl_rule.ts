@@ -21,7 +21,7 @@ export const OPERATIONS = [
 ] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
-export const RESOURCES = ["topic", "group", "cluster"] as const;
+export const RESOURCES = ["topic", "group", "cluster", "transactional_id"] as const;
 export type Resource = (typeof RESOURCES)[number];
 
 /** The name of the only resource of type `cluster`. */
@@ -46,11 +46,11 @@ export type AclRule = Readonly<z.output<typeof aclRuleSchema>>;
 export const aclRulesSchema = z.array(aclRuleSchema).max(LIMITS.tokenRulesMax);
 
 /**
- * Kafka operations and resource types that Sentinel never checks, because it has no transactions or delegation tokens.
+ * Kafka operations and resource types that Sentinel never checks, because it has no two-phase commit or delegation tokens.
  * ACLs that use them are still stored, so that a Kafka cluster's ACLs can be imported unchanged.
  */
 const OTHER_OPERATIONS = ["create_tokens", "describe_tokens", "two_phase_commit"] as const;
-const OTHER_RESOURCES = ["transactional_id", "delegation_token", "user"] as const;
+const OTHER_RESOURCES = ["delegation_token", "user"] as const;
 
 const USER = "User:";
 export const EVERY_USER = `${USER}${ANY_NAME}`;

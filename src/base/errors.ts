@@ -95,6 +95,13 @@ export const ERRORS = {
   not_ready: define(503, 8, true, "The broker is not ready"),
   token_expired: define(401, 58, false, "The token has expired"),
   unknown_signing_key: define(404, 91, false, "The signing key does not exist"),
+  invalid_txn_state: define(409, 48, false, "The request is invalid in the transaction's current state"),
+  invalid_producer_id_mapping: define(409, 49, false, "The producer id does not belong to the transactional id"),
+  invalid_transaction_timeout: define(422, 50, false, "Transaction timeout out of range"),
+  concurrent_transactions: define(409, 51, true, "The previous transaction is still being completed"),
+  producer_fenced: define(409, 90, false, "The producer was fenced by a newer one with the same transactional id"),
+  unknown_transactional_id: define(404, 105, false, "The transactional id does not exist"),
+  transaction_abortable: define(409, 120, false, "The transaction must be aborted"),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;

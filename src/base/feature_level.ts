@@ -27,6 +27,7 @@ export const FEATURES = {
   reassignmentThrottle: 1,
   signingKeys: 1,
   scheduledRecords: 1,
+  transactions: 1,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

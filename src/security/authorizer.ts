@@ -111,7 +111,12 @@ export function mintedAuthorizer(
   };
 }
 
-const FORBIDDEN = { topic: "forbidden_topic", group: "forbidden_group", cluster: "forbidden_cluster" } as const;
+const FORBIDDEN = {
+  topic: "forbidden_topic",
+  group: "forbidden_group",
+  cluster: "forbidden_cluster",
+  transactional_id: "forbidden_transactional_id",
+} as const;
 
 /** Returns the error for a denied request. It names the required operation and resource. */
 export function authorizationError(

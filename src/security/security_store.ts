@@ -9,6 +9,7 @@ import {
   EVERY_USER,
   type Operation,
   principalOf,
+  RESOURCES,
 } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import { ipAddress } from "../base/ip_address.ts";
@@ -73,7 +74,7 @@ function ruleFor(
  * users therefore works without any ACL.
  */
 const RULES_WITHOUT_ACLS: readonly AclRule[] = [
-  ...(["topic", "group", "cluster"] as const).map((resource) => ruleFor("allow", "all", resource, ANY_NAME)),
+  ...RESOURCES.map((resource) => ruleFor("allow", "all", resource, ANY_NAME)),
   ruleFor("deny", "alter", "cluster", CLUSTER),
   // Denies changing quotas.
   ruleFor("deny", "alter_configs", "cluster", CLUSTER),

@@ -43,7 +43,13 @@ export const SECURITY_OPERATIONS = {
   }),
 
   createToken: operation({
-    handle: (node: BrokerNode, request: NewToken) => node.security.createToken(request),
+    handle: async (node: BrokerNode, request: NewToken) => {
+      // An older node could not load the token.
+      if (request.rules.some(({ resource }) => resource === "transactional_id")) {
+        await node.requireFeature("transactions", "create a token with a rule for transactional ids");
+      }
+      return await node.security.createToken(request);
+    },
     acl: onCluster("alter"),
     route: "controller",
     rpcName: "createToken",

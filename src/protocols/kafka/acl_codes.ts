@@ -50,6 +50,7 @@ export const OPERATIONS_OMITTED = -2_147_483_648;
 const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
   topic: ["read", "write", "create", "delete", "alter", "describe", "describe_configs", "alter_configs"],
   group: ["read", "delete", "describe", "describe_configs", "alter_configs"],
+  transactional_id: ["write", "describe"],
   cluster: [
     "create",
     "alter",
