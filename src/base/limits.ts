@@ -438,6 +438,17 @@ export const LIMITS = {
   producerIdleMsMin: 3_600_000,
   /** Producers per DescribeProducers response, 40 bytes each. A request may list the same partition many times. */
   describeProducersMax: 100_000,
+  /**
+   * Aborted transactions kept in memory per partition and per broker, about 150 bytes each. Committed reads of older
+   * records scan the log for their markers. A partition can keep `partitionAbortedMin` even at the broker's limit.
+   */
+  partitionAbortedMax: 16_384,
+  brokerAbortedMax: 262_144,
+  partitionAbortedMin: 32,
+  /** Transaction outcomes that a partition caches from such scans. */
+  scannedOutcomesMax: 2_048,
+  /** Bytes per read of such a scan. */
+  outcomeScanBytes: 256 * KIB,
   /** Log bytes between producer snapshots. After a crash, startup replays the log from the last snapshot. */
   producerSnapshotBytesMax: 128 * MIB,
   /**

@@ -16,6 +16,7 @@ import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { OffsetRange, ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
+import type { OpenTransaction } from "../storage/transaction_states.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { CommitDeadline } from "./commit_deadline.ts";
 import { type CommitPolicy, LocalCommit, type PartitionMembers } from "./commit_policy.ts";
@@ -125,6 +126,16 @@ export class LocalReplica implements Replica, LogListener {
     return this.#visibleEnd(this.#log.committedOffset);
   }
 
+  get lastStableOffset(): Offset {
+    const { lastStableOffset, committedOffset } = this.#log;
+    if (lastStableOffset === committedOffset) return committedOffset;
+    return Math.min(committedOffset, Math.max(lastStableOffset, this.localStartOffset, this.startOffset));
+  }
+
+  get visibleLastStableOffset(): Offset {
+    return this.#visibleEnd(this.#log.lastStableOffset);
+  }
+
   get visibleEndOffset(): Offset {
     return this.#visibleEnd(this.#log.endOffset);
   }
@@ -225,7 +236,17 @@ export class LocalReplica implements Replica, LogListener {
     });
   }
 
-  append(batches: readonly RecordBatch[], { epoch: expected, owner }: AppendOptions = {}): ReplicaAppend {
+  append(batches: readonly RecordBatch[], options: AppendOptions = {}): ReplicaAppend {
+    const needsSync = options.sync === true || batches[0]!.isTransactional;
+    const appended = this.#append(batches, options);
+    if (!needsSync || this.#settings.durability === "fsync") return appended;
+    this.#log.requestSync();
+    // Raft commits only what a majority has synced.
+    if (!(this.#policy instanceof LocalCommit)) return appended;
+    return { ...appended, acknowledged: Promise.all([appended.acknowledged, this.#log.flush()]).then(() => {}) };
+  }
+
+  #append(batches: readonly RecordBatch[], { epoch: expected, owner }: AppendOptions): ReplicaAppend {
     if (this.#closed !== null) throw this.#closed;
     const { acceptsAppends, epoch } = this.#policy;
     if (!acceptsAppends) throw notLeader(this);
@@ -280,6 +301,14 @@ export class LocalReplica implements Replica, LogListener {
 
   producers(): readonly ProducerState[] {
     return this.#log.producers.active(this.#clock.monotonicMs());
+  }
+
+  openTransaction(producerId: ProducerId): OpenTransaction | null {
+    return this.#log.producers.transactions.openOf(producerId);
+  }
+
+  openTransactions(): readonly OpenTransaction[] {
+    return this.#log.producers.transactions.allOpen();
   }
 
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]> {
@@ -507,7 +536,7 @@ export class LocalReplica implements Replica, LogListener {
   /** Returns the stored batch that this batch duplicates, or null if it should be appended. */
   #findDuplicate(batches: readonly RecordBatch[], owner: Owner): ProducerBatch | null {
     const batch = batches[0]!;
-    if (!batch.hasProducerId) return null;
+    if (!batch.hasProducerId || batch.isControl) return null;
     assert(
       batches.length === 1,
       () => `Producer ${batch.producerId} must append one batch at a time, got ${batches.length}`,

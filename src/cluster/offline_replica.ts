@@ -12,6 +12,8 @@ abstract class ReplicaWithoutLog implements Replica {
   readonly startOffset: Offset = 0;
   readonly endOffset: Offset = 0;
   readonly visibleHighWatermark: Offset = 0;
+  readonly lastStableOffset: Offset = 0;
+  readonly visibleLastStableOffset: Offset = 0;
   readonly visibleEndOffset: Offset = 0;
   readonly isLeader = false;
   readonly sizeBytes = 0;
@@ -56,6 +58,14 @@ abstract class ReplicaWithoutLog implements Replica {
   }
 
   producers(): [] {
+    return [];
+  }
+
+  openTransaction(): null {
+    return null;
+  }
+
+  openTransactions(): [] {
     return [];
   }
 

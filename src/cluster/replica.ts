@@ -17,6 +17,7 @@ import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { RemoteLog } from "./remote_log.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
 import type { OffsetRange, ProducerBatch, ProducerState } from "../storage/producer_states.ts";
+import type { OpenTransaction } from "../storage/transaction_states.ts";
 
 export interface ReplicaSettings {
   readonly durability: Durability;
@@ -43,6 +44,8 @@ export interface AppendOptions {
   readonly epoch?: Epoch;
   /** Owns the state of an idempotent producer that is new to the partition. */
   readonly owner?: string;
+  /** Acknowledge only after fsync, whatever the topic's durability. Transactional batches and markers always are. */
+  readonly sync?: boolean;
 }
 
 /** Compacts the committed part of a partition. See `LogCompaction`. */
@@ -85,6 +88,13 @@ export interface Replica {
    * the next. Offsets from here to `highWatermark` are valid positions that have nothing to read yet.
    */
   readonly visibleHighWatermark: Offset;
+  /**
+   * Every transaction that starts below it has a committed marker (KIP-98). In `[startOffset, highWatermark]`, and equal
+   * to `highWatermark` unless a transaction is open. Clients are given `visibleLastStableOffset` instead.
+   */
+  readonly lastStableOffset: Offset;
+  /** `lastStableOffset` without the Raft control batches directly below it. */
+  readonly visibleLastStableOffset: Offset;
   /** `endOffset` without trailing Raft control batches. */
   readonly visibleEndOffset: Offset;
   readonly epoch: Epoch;
@@ -122,7 +132,7 @@ export interface Replica {
    * A batch with a producer id must be appended by itself, and its sequence is validated first. A duplicate is not
    * appended again and is acknowledged together with the original. Any other unexpected batch is rejected with
    * `out_of_order_sequence` or `invalid_producer_epoch`. A new producer is rejected with `overloaded` if the producer
-   * limit is reached.
+   * limit is reached. A transaction marker (`buildMarkerBatch`) has no sequence and is exempt from these checks.
    */
   append(batches: readonly RecordBatch[], options?: AppendOptions): ReplicaAppend;
   /** Resolves when the local log is synced, whatever the topic's durability. Absent if there is no local log. */
@@ -155,6 +165,10 @@ export interface Replica {
   producer(producerId: ProducerId): ProducerState | null;
   /** All producers that wrote here within `producerIdExpirationMs`. */
   producers(): readonly ProducerState[];
+  /** A producer's transaction that has records and no marker in this log, counting uncommitted appends. */
+  openTransaction(producerId: ProducerId): OpenTransaction | null;
+  /** All such transactions, oldest first, even those whose producer has expired. */
+  openTransactions(): readonly OpenTransaction[];
   trimBefore(offset: Offset): Promise<void>;
   applyRetention(nowMs: TimestampMs, retainedFrom?: Offset): Promise<number>;
   /** Absent or null if the replica cannot be compacted. */

@@ -1,6 +1,7 @@
 /**
  * The state that a log needs in order to start at a later offset. The leader sends it to a replica whose log ends below
- * the leader's log start offset.
+ * the leader's log start offset. It has no transaction state: a transaction that starts below that offset has a
+ * committed marker, and its remaining batches open it again until the marker arrives.
  *
  * Layout (big-endian):
  *
@@ -68,6 +69,6 @@ export function decodeLogSnapshot(bytes: Uint8Array): LogSnapshot | null {
   for (let at = HEADER_BYTES; at < producersAt; at += VOTER_BYTES) {
     voters.push({ node: view.getInt32(at), incarnation: int64At(bytes, at + 4) });
   }
-  const producers = decodeProducerSnapshot(bytes.subarray(producersAt), startOffset);
-  return producers === null ? null : { startOffset, epoch, voters, producers };
+  const producers = decodeProducerSnapshot(bytes.subarray(producersAt), startOffset)?.states;
+  return producers === undefined ? null : { startOffset, epoch, voters, producers };
 }

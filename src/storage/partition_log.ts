@@ -176,7 +176,15 @@ export class PartitionLog implements OpenLog {
     return this.#committedOffset;
   }
 
-  /** `offset`, which is at least `committedOffset`, lowered past the Raft control batches directly below it. */
+  /**
+   * Every transaction that starts below it has a committed marker. On a follower it can briefly be below `startOffset`,
+   * when a trim overtakes a marker.
+   */
+  get lastStableOffset(): Offset {
+    return this.producers.transactions.lastStableOffset(this.#committedOffset);
+  }
+
+  /** `offset`, which is at least `lastStableOffset`, lowered past the Raft control batches directly below it. */
   visibleEnd(offset: Offset): Offset {
     return Math.max(this.startOffset, this.#raftBatches.visibleEnd(offset));
   }
@@ -410,7 +418,7 @@ export class PartitionLog implements OpenLog {
     if (offset <= this.#committedOffset) return;
     assert(offset <= this.#endOffset, () => `commit offset ${offset} is above the log end offset ${this.#endOffset}`);
     this.#committedOffset = offset;
-    this.#raftBatches.commitTo(offset);
+    this.#raftBatches.commitTo(this.lastStableOffset);
     this.producers.settle(this.#checkpointOffset);
     this.owner?.onCommitted?.();
     if (this.#recoveredOffset === 0 || offset < this.#recoveredOffset) return;
@@ -552,7 +560,10 @@ export class PartitionLog implements OpenLog {
     try {
       if (offset > this.startOffset) {
         await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset));
-        if (this.#reset === null) this.epochs.trimBefore(this.baseOffset);
+        if (this.#reset === null) {
+          this.epochs.trimBefore(this.baseOffset);
+          this.producers.transactions.trimBefore(offset);
+        }
         this.#durableOffset = Math.max(this.#durableOffset, this.#writeCovers);
         this.#notifyProgress();
       }

@@ -20,8 +20,8 @@
  * - The state also has the range of offsets in which batches have deduplication ids, so that an index of those ids can
  *   be rebuilt without reading other logs. A snapshot stores it as the two batches of a producer id that is never
  *   allocated, which leaves the format unchanged.
- * - Transactions are not supported. A transactional batch is rejected with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which
- *   every client treats as fatal.
+ * - `transactions` follows the same batches. It does not depend on a producer's entry, which can expire or be evicted,
+ *   and a marker does not change that entry.
  */
 import type { ErrorCode } from "../base/errors.ts";
 import { FairShare, type Owner } from "../base/fair_share.ts";
@@ -29,6 +29,7 @@ import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { hasDedupId } from "../records/dedup_header.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import { AbortedBudget, NO_TRANSACTIONS, type TransactionSnapshot, TransactionStates } from "./transaction_states.ts";
 
 /** Sequence numbers wrap to 0 after this value. */
 export const SEQUENCE_MAX = 2_147_483_647;
@@ -51,6 +52,12 @@ export interface ProducerState {
   readonly epoch: number;
   /** The last 1 to `producerBatchesMax` batches of this epoch, oldest first. */
   readonly batches: readonly ProducerBatch[];
+}
+
+/** The contents of a producer snapshot. */
+export interface ProducerSnapshot {
+  readonly states: readonly ProducerState[];
+  readonly transactions: TransactionSnapshot;
 }
 
 /** A batch with its producer. */
@@ -91,6 +98,7 @@ const DEDUP_RANGE_PRODUCER: ProducerId = 2n ** 63n - 1n;
 const APPEND: ProducerVerdict = { kind: "append" };
 
 export class ProducerStates {
+  readonly transactions: TransactionStates;
   /** Ordered by last activity, least recent first. */
   readonly #known = new Map<ProducerId, TrackedProducer>();
   /** In offset order. Bounded by the limits of the log's queue. */
@@ -104,6 +112,7 @@ export class ProducerStates {
 
   constructor(budget: ProducerBudget, producersMax: number = LIMITS.partitionProducersMax) {
     this.#budget = budget;
+    this.transactions = new TransactionStates(budget.aborted);
     this.#share = new FairShare(producersMax, "producers of this partition");
   }
 
@@ -143,6 +152,7 @@ export class ProducerStates {
    * Records an appended batch, if it has a sequence number. `rollBackTo` can undo this until `settle` passes the batch.
    */
   append(batch: RecordBatch, nowMs: number): void {
+    this.transactions.append(batch);
     if (!isSequenced(batch)) return this.#extendDedupRange(batch);
     const { producerId, baseOffset } = batch;
     this.#undo.push({ baseOffset, producerId, previous: this.#known.get(producerId) });
@@ -151,6 +161,7 @@ export class ProducerStates {
 
   /** Discards the rollback state below `offset`. */
   settle(offset: Offset): void {
+    this.transactions.settle(offset);
     let count = 0;
     while (count < this.#undo.length && this.#undo[count]!.baseOffset < offset) count += 1;
     if (count > 0) this.#undo.splice(0, count);
@@ -158,6 +169,7 @@ export class ProducerStates {
 
   /** Undoes the appends at or above `endOffset`, so that their sequence numbers are accepted again. */
   rollBackTo(endOffset: Offset): void {
+    this.transactions.rollBackTo(endOffset);
     this.dedupRange = rangeBelow(this.dedupRange, endOffset);
     while (this.#undo.length > 0 && this.#undo.at(-1)!.baseOffset >= endOffset) {
       const { producerId, previous } = this.#undo.pop()!;
@@ -183,6 +195,11 @@ export class ProducerStates {
     return states;
   }
 
+  /** Like `statesAt`, with the transactions. */
+  snapshotAt(offset: Offset): ProducerSnapshot {
+    return { states: this.statesAt(offset), transactions: this.transactions.snapshotAt(offset) };
+  }
+
   /** Returns the current producer state, restricted to the batches below `offset`. */
   statesBelow(offset: Offset): ProducerState[] {
     return [...this.#known.values()].flatMap(({ state }) => {
@@ -203,8 +220,9 @@ export class ProducerStates {
   // -- Restoring ----------------------------------------------------------------------------------------------------
 
   /** Replaces all state with a snapshot's producers and restarts their expiration timers. */
-  restore(states: readonly ProducerState[], nowMs: number): void {
+  restore(states: readonly ProducerState[], nowMs: number, transactions = NO_TRANSACTIONS): void {
     this.clear();
+    this.transactions.restore(transactions);
     for (const state of states) {
       if (state.producerId !== DEDUP_RANGE_PRODUCER) this.#putBounded(state, nowMs);
       else this.dedupRange = { start: state.batches[0]!.baseOffset, end: state.batches.at(-1)!.lastOffset + 1 };
@@ -213,11 +231,13 @@ export class ProducerStates {
 
   /** Records a batch above the snapshot during recovery. The batch was checked when it was appended. */
   replay(batch: RecordBatch, nowMs: number): void {
+    this.transactions.replay(batch);
     if (isSequenced(batch)) this.#record(batch, nowMs);
     else this.#extendDedupRange(batch);
   }
 
   clear(): void {
+    this.transactions.restore(NO_TRANSACTIONS);
     for (const producerId of this.#known.keys()) this.#remove(producerId);
     this.#undo.length = 0;
     this.dedupRange = null;
@@ -352,7 +372,10 @@ function rejected(code: ErrorCode, detail: string): ProducerVerdict {
 
 /** Counts the producers that are tracked across all partitions of a broker. */
 export class ProducerBudget extends FairShare {
-  constructor() {
+  readonly aborted: AbortedBudget;
+
+  constructor(aborted = new AbortedBudget()) {
     super(LIMITS.brokerProducersMax, "idempotent producers");
+    this.aborted = aborted;
   }
 }

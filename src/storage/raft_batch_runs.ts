@@ -3,7 +3,7 @@
  *
  * Each election and each change of voters appends a control batch that uses one offset. Many Kafka applications read
  * until `offset == end - 1`, so the visible end offset excludes a trailing run of these batches. Every other offset counts
- * as data, including those that compaction has emptied. Compaction never removes a control batch, so all replicas compute
+ * as data, including those that compaction has emptied. Compaction never removes a Raft control batch, so all replicas compute
  * the same visible end however far each has compacted, and nothing has to be stored or replicated for it.
  */
 import type { Offset } from "../base/ids.ts";
@@ -18,11 +18,11 @@ interface Run {
 }
 
 export class RaftBatchRuns {
-  /** In offset order. Only runs that end at or above the committed offset are needed. */
+  /** In offset order. Only runs that end at or above the last stable offset are needed. */
   #runs: Run[] = [];
 
   /**
-   * Returns the client-visible end offset of a log that ends at `endOffset`, which is at least the committed offset.
+   * Returns the client-visible end offset of a log that ends at `endOffset`, which is at least the last stable offset.
    */
   visibleEnd(endOffset: Offset): Offset {
     for (const { from, to } of this.#runs) if (from < endOffset && endOffset <= to) return from;
@@ -36,21 +36,21 @@ export class RaftBatchRuns {
     else this.#runs.push({ from: batch.baseOffset, to: batch.endOffset });
   }
 
-  /** Drops the runs that are followed by committed data. */
+  /** Drops the runs that are followed by stable data. */
   commitTo(offset: Offset): void {
     while (this.#runs.length > 0 && this.#runs[0]!.to < offset) this.#runs.shift();
   }
 
   truncateFrom(offset: Offset): void {
     this.#runs = this.#runs.filter(({ from }) => from < offset);
-    for (const bootId of this.#runs) bootId.to = Math.min(bootId.to, offset);
+    for (const run of this.#runs) run.to = Math.min(run.to, offset);
   }
 
   /** Rebuilds the runs of a log that has just been opened. A log that was never replicated needs no read. */
   async recover(log: PartitionLog): Promise<void> {
-    const { epochs, startOffset, committedOffset, endOffset } = log;
+    const { epochs, startOffset, lastStableOffset, endOffset } = log;
     const candidates = epochs.raftBatchOffsets();
-    let next = Math.max(startOffset, committedOffset);
+    let next = Math.max(startOffset, lastStableOffset);
     while (next > startOffset && candidates.has(next - 1)) next -= 1;
     for (const offset of [...candidates].sort((left, right) => left - right)) {
       if (offset < next || offset >= endOffset) continue;

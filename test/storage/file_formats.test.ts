@@ -108,11 +108,11 @@ test("decodeProducerSnapshot(): round-trips and rejects any mutation", () => {
   ];
   const bytes = encodeProducerSnapshot(states);
   assert.equal(bytes.length, 10 + 3 * 46);
-  assert.deepEqual(decodeProducerSnapshot(bytes, 15), states);
+  assert.deepEqual(decodeProducerSnapshot(bytes, 15)?.states, states);
   assert.equal(decodeProducerSnapshot(bytes, 14), null, "the snapshot refers to a batch beyond the log end");
-  assert.deepEqual(decodeProducerSnapshot(encodeProducerSnapshot([]), 0), []);
+  assert.deepEqual(decodeProducerSnapshot(encodeProducerSnapshot([]), 0)?.states, []);
   mutations(8, bytes, (mutated) => {
-    const decoded = decodeProducerSnapshot(mutated, 15);
+    const decoded = decodeProducerSnapshot(mutated, 15)?.states ?? null;
     assert.ok(decoded === null || mutated.every((byte, at) => byte === bytes[at]));
   });
 });
@@ -130,7 +130,7 @@ test("decodeProducerSnapshot(): reads Kafka's layout", () => {
     lastOffset: 100,
     timestamp: 1_700_000_000_000,
   };
-  assert.deepEqual(decodeProducerSnapshot(bytes, 101), [{ producerId: 5n, epoch: 1, batches: [batch] }]);
+  assert.deepEqual(decodeProducerSnapshot(bytes, 101)?.states, [{ producerId: 5n, epoch: 1, batches: [batch] }]);
 });
 
 test("parseSnapshotFileName(): accepts only 20 digits followed by .snapshot", () => {

@@ -23,7 +23,7 @@ import type { LogSnapshot } from "../log_snapshot.ts";
 import type { LogStorage, OpenLog } from "../log_storage.ts";
 import { Mutex } from "../../base/async.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
-import { type ProducerBudget, type ProducerState, ProducerStates } from "../producer_states.ts";
+import { type ProducerBudget, type ProducerSnapshot, ProducerStates } from "../producer_states.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { WriteBatch } from "../write_batch.ts";
 import { logFailedError } from "../write_errors.ts";
@@ -254,7 +254,7 @@ export class LsmLogStorage implements LogStorage {
 
   async trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
     // Snapshot producer state first, because it cannot be rebuilt from trimmed batches.
-    const producers = this.#snapshots.newest < startOffset ? this.#producers.statesAt(checkpointOffset) : null;
+    const producers = this.#snapshots.newest < startOffset ? this.#producers.snapshotAt(checkpointOffset) : null;
     await this.#mutex.run(async () => {
       if (producers !== null) await this.#storeProducers(checkpointOffset, producers);
       const { location: { store }, keys, virtualSegments } = this;
@@ -369,7 +369,7 @@ export class LsmLogStorage implements LogStorage {
     const { settings: { segmentBytes }, location: { store } } = this;
     const isDue = this.#bytesSinceSnapshot >= Math.min(segmentBytes, LIMITS.producerSnapshotBytesMax);
     if (!isDue && this.#snapshots.newest >= neededOffset) return;
-    const producers = this.#producers.statesAt(endOffset);
+    const producers = this.#producers.snapshotAt(endOffset);
     try {
       await this.#mutex.run(() => this.#storeProducers(endOffset, producers));
     } catch (thrown) {
@@ -382,8 +382,8 @@ export class LsmLogStorage implements LogStorage {
     await this.location.store.checkpoint?.();
   }
 
-  async #storeProducers(offset: Offset, states: readonly ProducerState[]): Promise<void> {
-    await this.#snapshots.store(offset, states);
+  async #storeProducers(offset: Offset, snapshot: ProducerSnapshot): Promise<void> {
+    await this.#snapshots.store(offset, snapshot);
     this.#bytesSinceSnapshot = 0;
   }
 
@@ -448,7 +448,7 @@ export class LsmLogStorage implements LogStorage {
   /** Leaves the store open, because other partitions share it. */
   async close(checkpointOffset: Offset | null): Promise<void> {
     if (checkpointOffset === null) return;
-    const producers = this.#producers.statesAt(checkpointOffset);
+    const producers = this.#producers.snapshotAt(checkpointOffset);
     if (this.#bytesSinceSnapshot > 0) await this.#mutex.run(() => this.#storeProducers(checkpointOffset, producers));
     await this.location.store.sync();
   }
@@ -533,7 +533,8 @@ export class LsmLogStorage implements LogStorage {
   async #restoreProducers(): Promise<Offset> {
     const nowMs = this.location.clock.monotonicMs();
     const snapshot = await this.#snapshots.restore(this.#endOffset);
-    this.#producers.restore(snapshot?.states ?? [], nowMs);
+    // A snapshot is written before each trim and compaction, so no marker above it has been removed.
+    this.#producers.restore(snapshot?.states ?? [], nowMs, snapshot?.transactions);
     const from = Math.max(this.startOffset, snapshot?.offset ?? 0);
     if (from >= this.#endOffset) return from;
     let committedOffset = from;

@@ -8,7 +8,7 @@ import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import type { KeyValueStore } from "../key_value_store.ts";
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "../producer_snapshot.ts";
-import type { ProducerState } from "../producer_states.ts";
+import type { ProducerSnapshot, ProducerState } from "../producer_states.ts";
 import { WriteBatch } from "../write_batch.ts";
 import { PartitionKeys } from "./partition_keys.ts";
 
@@ -33,9 +33,9 @@ export class LsmProducerSnapshots {
     return this.#offsets[0] ?? -1;
   }
 
-  async store(offset: Offset, states: readonly ProducerState[]): Promise<void> {
+  async store(offset: Offset, { states, transactions }: ProducerSnapshot): Promise<void> {
     const kept = [offset, ...this.#offsets.filter((other) => other !== offset)];
-    const write = new WriteBatch().put(this.#keys.producers(offset), encodeProducerSnapshot(states));
+    const write = new WriteBatch().put(this.#keys.producers(offset), encodeProducerSnapshot(states, transactions));
     for (const old of kept.splice(SNAPSHOTS_MAX)) write.delete(this.#keys.producers(old));
     await this.#store.write(write);
     this.#offsets = kept;
@@ -54,9 +54,9 @@ export class LsmProducerSnapshots {
   /** Loads the newest snapshot at or below `endOffset`. Deletes snapshots above it and snapshots in the old format. */
   async restore(
     endOffset: Offset,
-  ): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
+  ): Promise<ProducerSnapshot & { readonly offset: Offset } | null> {
     const deletions = new WriteBatch();
-    let found: { readonly offset: Offset; readonly states: readonly ProducerState[] } | null = null;
+    let found: ProducerSnapshot & { readonly offset: Offset } | null = null;
     this.#offsets = [];
     const scan = this.#store.scan({ ...this.#keys.allProducers, reverse: true });
     try {
@@ -67,7 +67,7 @@ export class LsmProducerSnapshots {
           continue;
         }
         this.#offsets.push(offset);
-        found ??= { offset, states: this.#decode(pair.value, offset) };
+        found ??= { offset, ...this.#decode(pair.value, offset) };
       }
     } finally {
       scan.close();
@@ -76,11 +76,11 @@ export class LsmProducerSnapshots {
     return found;
   }
 
-  #decode(bytes: Uint8Array, offset: Offset): readonly ProducerState[] {
-    const states = decodeProducerSnapshot(bytes, offset);
-    if (states === null) {
+  #decode(bytes: Uint8Array, offset: Offset): ProducerSnapshot {
+    const snapshot = decodeProducerSnapshot(bytes, offset);
+    if (snapshot === null) {
       throw new SentinelError("storage_error", `A producer snapshot of ${this.#name} in the LSM store is corrupt`);
     }
-    return states;
+    return snapshot;
   }
 }

@@ -9,7 +9,7 @@
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
-import type { ProducerState } from "../producer_states.ts";
+import type { ProducerSnapshot } from "../producer_states.ts";
 import { readSmallFile, replaceFile } from "../file_io.ts";
 import { corruption } from "../corruption.ts";
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "../producer_snapshot.ts";
@@ -51,9 +51,14 @@ export class ProducerSnapshots {
   }
 
   /** Durably writes a snapshot at `offset`. The log must be durable below that offset. */
-  async store(offset: Offset, states: readonly ProducerState[]): Promise<void> {
+  async store(offset: Offset, { states, transactions }: ProducerSnapshot): Promise<void> {
     this.bytesAbove = 0;
-    await replaceFile(this.#disk, this.#directory, snapshotFileName(offset), encodeProducerSnapshot(states));
+    await replaceFile(
+      this.#disk,
+      this.#directory,
+      snapshotFileName(offset),
+      encodeProducerSnapshot(states, transactions),
+    );
     this.#offsets = [...this.#offsets.filter((other) => other !== offset), offset].sort((left, right) => left - right);
   }
 
@@ -63,12 +68,12 @@ export class ProducerSnapshots {
    */
   async loadNewest(
     { isStrict = false } = {},
-  ): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
+  ): Promise<ProducerSnapshot & { readonly offset: Offset } | null> {
     for (const offset of [...this.#offsets].reverse()) {
       const path = `${this.#directory}/${snapshotFileName(offset)}`;
       const bytes = await readSmallFile(this.#disk, path, LIMITS.producerSnapshotFileBytesMax);
-      const states = bytes === null ? null : decodeProducerSnapshot(bytes, offset);
-      if (states !== null) return { offset, states };
+      const snapshot = bytes === null ? null : decodeProducerSnapshot(bytes, offset);
+      if (snapshot !== null) return { offset, ...snapshot };
       if (isStrict) throw corruption(path, 0, "the producer snapshot is corrupt");
       await this.#remove((other) => other === offset);
     }

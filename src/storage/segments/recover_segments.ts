@@ -94,20 +94,27 @@ async function restoreProducers(
   if (await snapshots.removeAbove(endOffset)) await disk.syncDirectory(directory);
   const loaded = await snapshots.loadNewest({ isStrict: recovered.guard?.hasPeers === true });
   const nowMs = clock.monotonicMs();
-  producers.restore(loaded?.states ?? [], nowMs);
   const from = loaded?.offset ?? 0;
+  // If the newest snapshot was lost, trimming or compaction may have removed markers above this one. Its open
+  // transactions would then never close, so the transaction state is rebuilt from the entire log.
+  const isStale =
+    from < (segments.findLast(({ compacted }) => compacted !== null)?.endOffset ?? segments[0]!.baseOffset);
+  producers.restore(loaded?.states ?? [], nowMs, isStale ? undefined : loaded?.transactions);
+  const scanFrom = isStale ? 0 : from;
   let committedOffset = Math.max(from, recoveryPoint.endOffset);
   for (const segment of segments) {
-    if (segment.endOffset <= from || segment.sizeBytes === 0) continue;
+    if (segment.endOffset <= scanFrom || segment.sizeBytes === 0) continue;
     await segment.withReader(async () => {
-      const start = from > segment.baseOffset ? await segment.reader.positionOf(from) ?? 0 : 0;
+      const start = scanFrom > segment.baseOffset ? await segment.reader.positionOf(scanFrom) ?? 0 : 0;
       const end = await scanSegment(
         segment.file,
         { from: start, to: segment.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false },
         (batch) => {
+          if (batch.baseOffset < from) {
+            if (isStale) producers.transactions.replay(batch);
+          } else if (batch.baseOffset < recoveryPoint.endOffset) producers.replay(batch, nowMs);
           // Records above the recovery point can still be truncated.
-          if (batch.baseOffset >= recoveryPoint.endOffset) producers.append(batch, nowMs);
-          else if (batch.baseOffset >= from) producers.replay(batch, nowMs);
+          else producers.append(batch, nowMs);
           if (batch.recordCount === 0) committedOffset = Math.max(committedOffset, batch.endOffset);
           return null;
         },

@@ -28,7 +28,7 @@ import { LogChanged, type LogStorage, type OpenLog } from "../log_storage.ts";
 import { shouldRoll } from "../roll_policy.ts";
 import { Mutex } from "../../base/async.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
-import { ProducerBudget, type ProducerState, type ProducerStates } from "../producer_states.ts";
+import { ProducerBudget, type ProducerSnapshot, type ProducerStates } from "../producer_states.ts";
 import { isCleanShutdownOf, NO_BOOT_ID, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { replaceFile } from "../file_io.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
@@ -36,6 +36,7 @@ import { ignoreDiskFull, isFull, logFailedError } from "../write_errors.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { JournaledWrites } from "./journaled_writes.ts";
 import { LogScrubber } from "./log_scrubber.ts";
+import { isEmptySnapshot } from "../transaction_states.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
 import { recoverSegments, type RecoveryReport } from "./recover_segments.ts";
 import { finishReset, type LogLocation, writeResetMarker } from "./create_log.ts";
@@ -340,7 +341,7 @@ export class SegmentStorage implements LogStorage {
     // The deleted batches can no longer be replayed, so the producer state needs a snapshot.
     const deletedOffset = isEmptied || isSplit ? startOffset : first.baseOffset;
     const producers = (this.#snapshots.newest ?? -1) < deletedOffset
-      ? this.#producers.statesAt(checkpointOffset)
+      ? this.#producers.snapshotAt(checkpointOffset)
       : null;
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
@@ -348,7 +349,9 @@ export class SegmentStorage implements LogStorage {
           await this.#syncActive();
           await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, producers));
           const knownOffset = this.#snapshots.newest ?? 0;
-          if (knownOffset < deletedOffset && producers !== null && producers.length > 0) {
+          const hasState = producers !== null &&
+            (producers.states.length > 0 || !isEmptySnapshot(producers.transactions));
+          if (knownOffset < deletedOffset && hasState) {
             // The disk is full. Free space for the snapshot by first deleting what the previous snapshot covers.
             if (knownOffset > this.startOffset) await this.#advanceStartTo(knownOffset, checkpointOffset);
             await this.#storeProducers(checkpointOffset, producers);
@@ -489,7 +492,7 @@ export class SegmentStorage implements LogStorage {
     const isRequired = neededOffset >= 0;
     const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
     // Capture the producer state now, because its rollback information for this offset may be discarded later.
-    const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
+    const producers = needsSnapshot ? this.#producers.snapshotAt(endOffset) : null;
     const store = async (): Promise<void> => {
       await this.#catchUpWithJournal();
       if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
@@ -500,7 +503,7 @@ export class SegmentStorage implements LogStorage {
     await this.#exclusively(() => this.#orFailUnlessFull(isRequired ? store : () => ignoreDiskFull(store)));
   }
 
-  async #storeProducers(endOffset: Offset, producers: readonly ProducerState[] | null): Promise<void> {
+  async #storeProducers(endOffset: Offset, producers: ProducerSnapshot | null): Promise<void> {
     if (producers === null || endOffset === (this.#snapshots.newest ?? this.segments[0]!.baseOffset)) return;
     await this.#snapshots.store(endOffset, producers);
     await this.#snapshots.removeOld();
@@ -682,7 +685,7 @@ export class SegmentStorage implements LogStorage {
     const unindexedBytes = active.sizeBytes - (active.indexes.storedUpTo ?? -Infinity);
     if (unindexedBytes > LIMITS.cleanStartupScanBytesMax) await active.finishIndexes();
     if (this.#snapshots.bytesAbove > LIMITS.cleanStartupScanBytesMax) {
-      await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
+      await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, this.#producers.snapshotAt(checkpointOffset)));
     }
     const mark = { clean: checkpointOffset === active.endOffset, runId: this.#runId };
     await this.#storeCheckpoint(checkpointOffset, mark, "next");

@@ -68,7 +68,7 @@ function checkEpochs(bytes: Uint8Array): void {
 }
 
 function checkSnapshot(bytes: Uint8Array, original: Uint8Array): void {
-  const states = decodeProducerSnapshot(bytes, END);
+  const states = decodeProducerSnapshot(bytes, END)?.states ?? null;
   assert.ok(states === null || sameBytes(bytes, original), "A mutated snapshot was accepted");
 }
 

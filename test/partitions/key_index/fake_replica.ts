@@ -39,6 +39,22 @@ export class FakeReplica implements Replica {
     return this.highWatermark;
   }
 
+  get lastStableOffset(): number {
+    return this.highWatermark;
+  }
+
+  get visibleLastStableOffset(): number {
+    return this.lastStableOffset;
+  }
+
+  openTransaction(): null {
+    return null;
+  }
+
+  openTransactions(): [] {
+    return [];
+  }
+
   get visibleEndOffset(): number {
     return this.endOffset;
   }
