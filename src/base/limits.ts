@@ -493,6 +493,9 @@ export const LIMITS = {
   offsetMetadataBytesMax: 4_096,
   /** Coordinator appends queued for an internal partition. Further requests get a retriable error. */
   internalAppendsQueuedMax: 10_000,
+  /** The backoff before a coordinator reloads after a failed append. It doubles while the failures continue. */
+  coordinatorReloadBackoffMsMin: 50,
+  coordinatorReloadBackoffMsMax: 5_000,
   /** Interval between checks for expired committed offsets: Kafka's offsets.retention.check.interval.ms. */
   offsetsExpiryCheckMs: 600_000,
   /** Records per lease and per call, the same as for an HTTP read. */

@@ -27,7 +27,7 @@ const CONTROLLER = "src/partitions/controller/topic_controller.ts";
 const REPLICA_FILES = "src/partitions/replica_files.ts";
 const RECONCILER = "src/partitions/replica_reconciler.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
-const GROUP = "src/coordinator/group/classic_group.ts";
+const GROUP = "src/coordinator/group/group.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   mutant("ack before fsync", "produce", [

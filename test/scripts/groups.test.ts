@@ -53,9 +53,9 @@ class GroupInterpreter {
       case "sync":
         return this.#sync(name, optionsOf(args.slice(1)));
       case "heartbeat":
-        return group.heartbeat(this.#member(name), this.#harness.now) ?? "ok";
+        return group.membership.heartbeat(this.#member(name), this.#harness.now) ?? "ok";
       case "leave":
-        return group.leave(args.map((each) => leavingOf(this.#member(each), each)), this.#harness.now)
+        return group.membership.leave(args.map((each) => leavingOf(this.#member(each), each)), this.#harness.now)
           .map(({ error }) => error ?? "left").join(", ");
       case "commit": {
         const identity = name === "-" ? { memberId: "", generation: -1 } : this.#member(name);

@@ -1,82 +1,43 @@
 /**
- * A classic consumer group as a pure state machine. Its inputs are requests, time and append results; its outputs
- * (`drainEffects`) are responses and records to append. The semantics follow Kafka's GroupMetadataManager.java
- * (classicGroup…). An assignment or an offset commit is acknowledged only after its record is committed to the log.
+ * The membership of a classic group (JoinGroup and SyncGroup) as a pure state machine. The semantics follow Kafka's
+ * GroupMetadataManager.java (classicGroup…). An assignment is acknowledged only after its record is committed to the log.
  */
 import type { ErrorCode } from "../../base/errors.ts";
-import { partitionName } from "../../base/ids.ts";
-import { emptyQueueShares, GroupLeases, type LeasesReset, type QueueShares } from "./lease/group_leases.ts";
-import {
-  CONSUMER_PROTOCOL_TYPE,
-  readAssignment,
-  readSubscription,
-  writeAssignment,
-  writeSubscription,
-} from "./consumer_protocol.ts";
-import {
-  type CommitRequest,
-  done,
-  type GroupDescription,
-  type GroupEffect,
-  GroupEffects,
-  type GroupListing,
-  type GroupRecord,
-  type GroupSettings,
-  type GroupState,
-  joinFailure,
-  type JoinRequest,
-  type LeaveOutcome,
-  type LeavingMember,
-  type MemberDescription,
-  type MemberIdentity,
-  type Now,
-  type OffsetToCommit,
-  type RequestId,
-  type SettingsPolicy,
-  type SyncRequest,
-  type TopicPartition,
-  type WriteId,
-} from "./types.ts";
+import type { TimestampMs } from "../../base/ids.ts";
+import { ClassicRequests } from "./classic_requests.ts";
+import { CONSUMER_PROTOCOL_TYPE, readAssignment, readSubscription } from "./consumer_protocol.ts";
 import { memberBytes, metadataOf, NO_BYTES, storedMember } from "./group_members.ts";
-import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
-import { InvalidRecords } from "./invalid_records.ts";
-import { GroupMembership } from "./membership.ts";
+import type { Membership, MembershipDescription, MembershipRecord } from "./membership.ts";
 import { GroupRebalance } from "./rebalance.ts";
+import type {
+  CommitRequest,
+  GroupEffects,
+  GroupRecord,
+  GroupSettings,
+  GroupState,
+  JoinRequest,
+  LeaveOutcome,
+  LeavingMember,
+  MemberDescription,
+  MemberIdentity,
+  Now,
+  OffsetToCommit,
+  RequestId,
+  SyncRequest,
+} from "./types.ts";
 
-/** Totals over all groups of one coordinator shard. */
-export type GroupTotals = OffsetTotals & { readonly queues: QueueShares };
-
-export function emptyTotals(queues = emptyQueueShares()): GroupTotals {
-  return { committedOffsets: 0, groupsByTopic: new Map(), queues };
-}
-
-/** The topic of a committed offset. `topicId` is null if the record does not include it. */
-export interface GroupOffset {
-  readonly topic: string;
-  readonly topicId: string | null;
-}
-
-export class ClassicGroup {
-  readonly groupId: string;
-  readonly offsets: GroupOffsets;
-  readonly leases: GroupLeases;
-  /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
-  readonly invalidRecords = new InvalidRecords();
-  readonly #settings: GroupSettings;
-  readonly #effects = new GroupEffects();
+export class ClassicGroup implements Membership {
+  readonly type = "classic";
+  readonly #groupId: string;
   readonly #rebalance: GroupRebalance;
-  readonly #membership: GroupMembership;
-  #isDeleted = false;
+  readonly #requests: ClassicRequests;
   /** The size of the assignments, measured once per generation and state, because only a transition changes it. */
   #assigned = { generation: -1, state: "Empty" as GroupState, bytes: 0 };
 
-  constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
-    this.groupId = groupId;
-    this.offsets = new GroupOffsets(groupId, totals);
-    this.leases = new GroupLeases(groupId, settings, this.#effects, this.offsets, totals.queues);
-    this.#settings = settings;
-    this.#rebalance = new GroupRebalance(groupId, settings, this.#effects);
-    this.#membership = new GroupMembership(settings, this.#effects, this.#rebalance);
+  constructor(groupId: string, settings: GroupSettings, effects: GroupEffects) {
+    this.#groupId = groupId;
+    this.#rebalance = new GroupRebalance(groupId, settings, effects);
+    this.#requests = new ClassicRequests(settings, effects, this.#rebalance);
   }
 
   get state(): GroupState {
@@ -91,7 +52,6 @@ export class ClassicGroup {
     return this.#rebalance.protocolType ?? "";
   }
 
-  /** The memory of the members, including their assignments. */
   get memberBytes(): number {
     return this.#rebalance.memberTable.bytes + this.assignmentBytes;
   }
@@ -106,7 +66,6 @@ export class ClassicGroup {
     return this.#assigned.bytes;
   }
 
-  /** How much a JoinGroup request would add to `memberBytes`. An unchanged member that rejoins adds nothing. */
   bytesAddedBy({ memberId, instanceId, protocols }: Omit<JoinRequest, "newMemberId">): number {
     const { memberTable } = this.#rebalance;
     const member = instanceId === null ? memberTable.members.get(memberId) : memberTable.memberOfInstance(instanceId);
@@ -114,226 +73,85 @@ export class ClassicGroup {
     return memberBytes(protocols) - (memberTable.pending.has(memberId) ? memberBytes([]) : 0);
   }
 
-  get isQueue(): boolean {
-    return this.state === "Empty" && !this.leases.isEmpty;
-  }
-
-  /** When `tick` must next be called, on the monotonic clock, or Infinity if no timer is due. */
   get deadlineMs(): number {
     return this.#rebalance.deadlineMs;
   }
 
-  /** Whether the group was deleted or never stored, so that it can be dropped from memory. */
-  get isRemovable(): boolean {
-    if (this.#effects.writesInFlight > 0) return false;
-    if (this.#isDeleted) return true;
-    const { memberTable, state, generation, isStored } = this.#rebalance;
-    const isUnused = state === "Empty" && generation === 0 && !isStored && memberTable.pending.size === 0;
-    return isUnused && this.offsets.isEmpty && this.leases.isEmpty && this.invalidRecords.isEmpty;
+  get hasPendingMembers(): boolean {
+    return this.#rebalance.memberTable.pending.size > 0;
   }
 
-  /** Returns and clears the pending effects. */
-  drainEffects(): readonly GroupEffect[] {
-    return this.#effects.drain();
-  }
-
-  appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
-    this.#effects.appended(write, failure, now);
+  get isUnused(): boolean {
+    const { state, generation, isStored } = this.#rebalance;
+    return state === "Empty" && generation === 0 && !isStored && !this.hasPendingMembers;
   }
 
   tick(now: Now): void {
     this.#rebalance.tick(now);
   }
 
-  /** Replays one record from the log. All records are replayed before the first request. */
-  restore(record: GroupRecord, now: Now): void {
-    this.invalidRecords.supersede([record]);
-    if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
-    else if (record.type === "group") this.#rebalance.restore(record.value, now);
-    else this.leases.restore(record, now);
+  restore(record: MembershipRecord, now: Now): void {
+    this.#rebalance.restore(record.value, now);
   }
 
-  /**
-   * Handles a stored record whose value cannot be decoded, and describes the consequence. Invalid membership is
-   * discarded, because members rejoin by themselves. An invalid offset or lease is not: consumers would then skip or
-   * repeat records without noticing.
-   */
-  restoreInvalid(tombstone: GroupRecord, now: Now): string {
-    const group = `group ${JSON.stringify(this.groupId.slice(0, 100))}`;
-    if (tombstone.type === "group") {
-      this.#rebalance.restore(null, now);
-      // The invalid record is still in the log; expiry removes it with a tombstone.
-      this.#rebalance.isStored = true;
-      return `The members of ${group} must rejoin; its committed offsets are kept`;
-    }
-    this.invalidRecords.add(tombstone);
-    const commit = tombstone.type === "offset"
-      ? `an offset is committed for ${partitionName(tombstone.topic, tombstone.partition)} or `
-      : "";
-    return `Unless a later record replaces it, the offsets and leases of ${group} are unavailable until ` +
-      `${commit}the group is deleted`;
+  restoreInvalid(_tombstone: MembershipRecord, now: Now): void {
+    this.#rebalance.restore(null, now);
+    // The invalid record is still in the log; expiry removes it with a tombstone.
+    this.#rebalance.isStored = true;
   }
 
-  /**
-   * Called after the replay. Restarts all session timers, because members could not send heartbeats during the load.
-   */
   onLoaded(now: Now): void {
     for (const member of this.#rebalance.memberTable.members.values()) this.#rebalance.renewSession(member, now);
   }
 
-  // -- Members ------------------------------------------------------------------------------------------------------
-
   join(request: JoinRequest, requestId: RequestId, now: Now): void {
-    if (this.leases.hasSettings || this.leases.isHeld(now)) {
-      return this.#effects.reply(requestId, joinFailure("inconsistent_group_protocol", request.memberId));
-    }
-    this.#membership.join(request, requestId, now);
+    this.#requests.join(request, requestId, now);
   }
 
   sync(request: SyncRequest, requestId: RequestId, now: Now): void {
-    this.#membership.sync(request, requestId, now);
+    this.#requests.sync(request, requestId, now);
   }
 
-  /** Returns the error code for the Heartbeat response, or null. */
   heartbeat(identity: MemberIdentity, now: Now): ErrorCode | null {
-    return this.#membership.heartbeat(identity, now);
+    return this.#requests.heartbeat(identity, now);
   }
 
-  /** Returns one result per member, in request order. A static member can leave by instance id alone (KIP-345). */
   leave(members: readonly LeavingMember[], now: Now): LeaveOutcome[] {
-    return this.#membership.leave(members, now);
+    return this.#requests.leave(members, now);
   }
 
-  /**
-   * Returns why leases cannot be acquired or acknowledged, or null. A group uses either members or leases, never both.
-   */
-  validateLeaseRequest(): ErrorCode | null {
-    if (this.state === "Dead" || this.leases.isSuspended || !this.invalidRecords.isEmpty) {
-      return "coordinator_unavailable";
-    }
-    return this.state === "Empty" ? null : "inconsistent_group_protocol";
-  }
-
-  /** Fails a request with `error`. */
-  reject(requestId: RequestId, error: ErrorCode): void {
-    this.#effects.reply(requestId, done(error));
-  }
-
-  // -- Offsets ------------------------------------------------------------------------------------------------------
-
-  /** Returns the error for an invalid offset commit, or null (ClassicGroup.validateOffsetCommit). */
-  validateOffsetCommit(identity: MemberIdentity, now: Now): ErrorCode | null {
-    const { memberId, instanceId, generation } = identity;
-    if (this.state === "Dead") return "coordinator_unavailable";
-    if (this.leases.isHeld(now)) return "unknown_member";
+  /** Follows `validateOffsetCommit` in Kafka's ClassicGroup.java. */
+  validateOffsetCommit(
+    { memberId, instanceId, generation }: CommitRequest,
+    isTransactional: boolean,
+  ): ErrorCode | null {
     if (generation < 0 && this.state === "Empty") return null;
-    if (generation < 0 && memberId === "" && instanceId === null) return "unknown_member";
+    // Before KIP-447, a transactional commit does not identify its member.
+    if (generation < 0 && memberId === "" && instanceId === null) return isTransactional ? null : "unknown_member";
     const error = this.#rebalance.memberTable.validateMember(memberId, instanceId);
     if (error !== null) return error;
     if (generation !== this.generation) return "illegal_generation";
-    return this.state === "CompletingRebalance" ? "rebalance_in_progress" : null;
+    return this.state === "CompletingRebalance" && !isTransactional ? "rebalance_in_progress" : null;
   }
 
-  commit(request: CommitRequest, requestId: RequestId, now: Now): void {
-    const error = this.validateOffsetCommit(request, now);
-    if (error !== null) return this.#effects.reply(requestId, done(error));
-    const member = this.#rebalance.memberTable.members.get(request.memberId);
+  onOffsetCommit(memberId: string, now: Now): void {
+    const member = this.#rebalance.memberTable.members.get(memberId);
     if (member !== undefined) this.#rebalance.renewSession(member, now);
-    const { offsets } = request;
-    if (offsets.length === 0) return this.#effects.reply(requestId, done(null));
-    this.offsets.beginCommit(offsets);
-    const leases = this.leases.reset(offsets);
-    this.#effects.append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], (failure) => {
-      this.offsets.completeCommit(offsets, failure === null);
-      leases.settle(failure === null);
-      this.#effects.reply(requestId, done(failure));
-    });
   }
 
-  /**
-   * Whether a member or a worker consumes this topic, in which case its offsets must not be deleted. Returns true if
-   * the members' subscriptions cannot be parsed.
-   */
-  isSubscribedTo(topic: string, now: Now): boolean {
-    if (this.leases.isHeld(now, topic) || this.leases.queue?.settings?.topics.includes(topic)) return true;
+  /** Returns true if the members' subscriptions cannot be parsed. */
+  isSubscribedTo(topic: string): boolean {
     const topics = this.#subscribedTopics();
     return topics === null ? this.#rebalance.memberTable.size > 0 : topics.has(topic);
   }
 
-  /** Deletes committed offsets. The caller must check `isSubscribedTo` first. */
-  deleteOffsets(partitions: readonly TopicPartition[], requestId: RequestId): void {
-    this.#appendTombstones(partitions, (failure) => this.#effects.reply(requestId, done(failure)));
+  retentionStartMs({ topic, committed }: OffsetToCommit): TimestampMs | null {
+    if (this.#rebalance.protocolType === null) return committed.commitTimestampMs;
+    if (this.state === "Empty") return Math.max(this.#rebalance.stateTimestampMs, committed.commitTimestampMs);
+    return this.state === "Stable" && !this.isSubscribedTo(topic) ? committed.commitTimestampMs : null;
   }
 
-  /** Removes the committed offsets of deleted topics. */
-  removeDeletedTopicOffsets(isTopicDeleted: (offset: GroupOffset) => boolean): void {
-    this.#removeOffsets(
-      this.offsets.partitions().filter(({ topic, partition }) =>
-        isTopicDeleted({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
-      ),
-    );
-  }
-
-  /** Removes the committed offsets of a topic that was just deleted. */
-  onTopicDeleted(topic: string): void {
-    this.#removeOffsets(this.offsets.partitionsOf(topic));
-  }
-
-  /**
-   * Deletes the group and its committed offsets. Fails if it has members. A queue with settings is deleted even if it has
-   * active leases, but only if `settingsPolicy` allows it. Any other group must have none.
-   */
-  delete(requestId: RequestId, now: Now, settingsPolicy: SettingsPolicy = "keep"): void {
-    if (this.state === "Dead") return this.#effects.reply(requestId, done("unknown_group"));
-    if (this.leases.hasSettings && this.state === "Empty") {
-      if (settingsPolicy !== "delete") {
-        return this.reject(requestId, settingsPolicy === "keep" ? "group_not_empty" : "forbidden_group");
-      }
-      return this.leases.whenIdle((later) => {
-        if (this.state === "Dead") return this.reject(requestId, "unknown_group");
-        this.#deleteGroup(later, (failure) => this.#effects.reply(requestId, done(failure)));
-      }, now);
-    }
-    if (this.state !== "Empty" || this.leases.isHeld(now)) {
-      return this.#effects.reply(requestId, done("group_not_empty"));
-    }
-    this.#deleteGroup(now, (failure) => this.#effects.reply(requestId, done(failure)));
-  }
-
-  /** Deletes expired offsets, and deletes the group once it is empty and has no offsets left (KIP-211). */
-  expire(now: Now): void {
-    if (this.state === "Dead" || !this.invalidRecords.isEmpty || this.leases.hasSettings) return;
-    const expired = this.offsets.expired(
-      now.wallMs,
-      this.#settings.offsetsRetentionMinutes * 60_000,
-      ({ topic, committed }) => {
-        if (this.leases.isHeld(now, topic)) return null;
-        if (this.#rebalance.protocolType === null) return committed.commitTimestampMs;
-        if (this.state === "Empty") return Math.max(this.#rebalance.stateTimestampMs, committed.commitTimestampMs);
-        return this.state === "Stable" && !this.isSubscribedTo(topic, now) ? committed.commitTimestampMs : null;
-      },
-    );
-    const shouldDelete = this.state === "Empty" && !this.leases.isHeld(now) &&
-      this.#rebalance.memberTable.pending.size === 0 &&
-      this.#effects.writesInFlight === 0 && expired.length === this.offsets.count;
-    if (shouldDelete) this.#deleteGroup(now, () => {});
-    else if (expired.length > 0) this.#appendTombstones(expired, () => {});
-  }
-
-  // -- Listing and describing ---------------------------------------------------------------------------------------
-
-  listing(now: Now): GroupListing {
-    if (!this.leases.isHeld(now)) return { groupId: this.groupId, protocolType: this.protocolType, state: this.state };
-    return { groupId: this.groupId, protocolType: CONSUMER_PROTOCOL_TYPE, state: "Stable" };
-  }
-
-  describe(now: Now): GroupDescription {
-    const leases = this.leases.describe(now);
-    const held = this.leases.heldPartitions(now);
-    const queue = this.isQueue ? { isQueue: true as const } : {};
-    if (held.length > 0) {
-      return { ...this.listing(now), ...leasesAsMember(held), generation: this.generation, leases, ...queue };
-    }
+  describe(): MembershipDescription {
     const { memberTable, protocolName } = this.#rebalance;
     const isStable = this.state === "Stable";
     const members = [...memberTable.members.values()].map((member): MemberDescription => {
@@ -341,43 +159,27 @@ export class ClassicGroup {
       const partitions = this.protocolType === CONSUMER_PROTOCOL_TYPE ? readAssignment(stored.assignment) ?? [] : [];
       return { ...stored, subscription: isStable ? stored.subscription : NO_BYTES, partitions };
     });
-    return {
-      groupId: this.groupId,
-      state: this.state,
-      generation: this.generation,
-      protocolType: this.protocolType,
-      protocol: isStable ? protocolName ?? "" : "",
-      leader: memberTable.leaderId,
-      members,
-      leases,
-      ...queue,
-    };
+    return { protocol: isStable ? protocolName ?? "" : "", leader: memberTable.leaderId, members };
   }
 
-  assertInvariants(): void {
-    this.#rebalance.assertInvariants();
-    this.leases.assertInvariants();
+  beginDelete(now: Now): GroupRecord[] {
+    this.#rebalance.memberTable.pending.clear();
+    this.#rebalance.transitionTo("Dead", now);
+    return [{ type: "group", group: this.#groupId, value: null }];
   }
 
-  /** Fails all pending JoinGroup and SyncGroup requests. Called when the coordinator stops. */
+  cancelDelete(now: Now): void {
+    this.#rebalance.transitionTo("Empty", now);
+  }
+
   failPendingRequests(error: ErrorCode): void {
     for (const member of this.#rebalance.memberTable.members.values()) {
       this.#rebalance.failPendingRequests(member, error);
     }
   }
 
-  // -- Records ------------------------------------------------------------------------------------------------------
-
-  /**
-   * Removes the offsets of a deleted topic from memory immediately, so that a new topic with the same name does not
-   * inherit them. In-flight commits are removed when the tombstones are committed.
-   */
-  #removeOffsets(partitions: readonly TopicPartition[]): void {
-    if (partitions.length === 0) return;
-    for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
-    const leases = this.leases.reset(partitions);
-    leases.settle(true);
-    this.#appendTombstones(partitions, () => {}, { records: leases.records, settle: () => {} });
+  assertInvariants(): void {
+    this.#rebalance.assertInvariants();
   }
 
   #subscribedTopics(): ReadonlySet<string> | null {
@@ -391,78 +193,4 @@ export class ClassicGroup {
     }
     return topics;
   }
-
-  #offsetRecord({ topic, partition, committed }: OffsetToCommit): GroupRecord {
-    return { type: "offset", group: this.groupId, topic, partition, value: committed };
-  }
-
-  #appendTombstones(
-    partitions: readonly TopicPartition[],
-    onComplete: (failure: ErrorCode | null) => void,
-    leases: LeasesReset = this.leases.reset(partitions),
-  ): void {
-    if (partitions.length === 0) return onComplete(null);
-    const records = partitions.map((each): GroupRecord => ({
-      type: "offset",
-      group: this.groupId,
-      ...each,
-      value: null,
-    }));
-    this.#effects.append([...records, ...leases.records], (failure) => {
-      leases.settle(failure === null);
-      if (failure === null) {
-        for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
-      }
-      onComplete(failure);
-    });
-  }
-
-  /**
-   * Deletes the group. It rejects joins while the tombstones are in flight, and returns to Empty if the write fails.
-   */
-  #deleteGroup(now: Now, onComplete: (failure: ErrorCode | null) => void): void {
-    const partitions = this.offsets.partitions();
-    const records = partitions.map((each): GroupRecord => ({
-      type: "offset",
-      group: this.groupId,
-      ...each,
-      value: null,
-    }));
-    const leases = this.leases.resetAll();
-    const groupTombstone: GroupRecord = { type: "group", group: this.groupId, value: null };
-    this.#rebalance.memberTable.pending.clear();
-    this.#rebalance.transitionTo("Dead", now);
-    this.#effects.append(
-      [...records, ...leases.records, ...this.invalidRecords.tombstones, groupTombstone],
-      (failure, later) => {
-        leases.settle(failure === null);
-        if (failure === null) {
-          for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
-          this.#isDeleted = true;
-        } else this.#rebalance.transitionTo("Empty", later);
-        onComplete(failure);
-      },
-    );
-  }
-}
-
-/**
- * Presents all lease workers to Kafka's tools as one member that owns their partitions. The tools then show the group's
- * progress, and do not reset or delete the group while it is in use.
- */
-function leasesAsMember(
-  partitions: readonly TopicPartition[],
-): Pick<GroupDescription, "protocol" | "leader" | "members"> {
-  const member: MemberDescription = {
-    memberId: "leases",
-    instanceId: null,
-    clientId: "http",
-    clientHost: "/http",
-    rebalanceTimeoutMs: -1,
-    sessionTimeoutMs: -1,
-    subscription: writeSubscription([...new Set(partitions.map(({ topic }) => topic))]),
-    assignment: writeAssignment(partitions),
-    partitions,
-  };
-  return { protocol: "lease", leader: member.memberId, members: [member] };
 }

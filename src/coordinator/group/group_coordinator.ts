@@ -3,7 +3,7 @@
  *
  * - The record formats and the hash from group id to partition are Kafka's, so Kafka's tools can read the topic. A
  *   partition loads in the background, and requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile. An invalid record
- *   affects only its own group (see `ClassicGroup.restoreInvalid`).
+ *   affects only its own group (see `Group.restoreInvalid`).
  * - The compacted topic is created by the first group request, with 8 partitions (Kafka: 50). One fsync covers all
  *   pending writes of a partition, so fewer partitions are faster on a single node.
  */
@@ -14,7 +14,7 @@ import { type InternalFormat, isInvalidRecord } from "../../cluster/internal_bat
 import type { InternalLog } from "../runtime/internal_log.ts";
 import { CoordinatorRuntime, type CoordinatorRuntimeOptions } from "../runtime/coordinator_runtime.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
-import type { ClassicGroup, GroupTotals } from "./classic_group.ts";
+import type { Group, GroupTotals } from "./group.ts";
 import { GroupShares } from "./group_shares.ts";
 import { GroupStateMachine, type GroupStateMachineOptions } from "./group_state_machine.ts";
 import { decodeGroupRecord, encodeGroupRecord } from "./group_records.ts";
@@ -73,12 +73,12 @@ export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupState
     return groupId.isWellFormed() ? super.of(groupId) : "invalid_group_id";
   }
 
-  get(groupId: string): ClassicGroup | undefined {
+  get(groupId: string): Group | undefined {
     const machine = this.of(groupId);
     return typeof machine === "string" ? undefined : machine.get(groupId);
   }
 
-  *groups(): IterableIterator<ClassicGroup> {
+  *groups(): IterableIterator<Group> {
     for (const machine of this.machines()) yield* machine.groups();
   }
 

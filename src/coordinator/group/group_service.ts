@@ -17,7 +17,7 @@ import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupStateMachine } from "./group_state_machine.ts";
 import { addedWeight } from "./group_offsets.ts";
-import type { ClassicGroup } from "./classic_group.ts";
+import type { Group } from "./group.ts";
 import {
   type CommittedOffset,
   type GroupDescription,
@@ -224,7 +224,7 @@ export class GroupService implements GroupsApi {
     if (typeof machine === "string") return machine;
     const group = machine?.get(groupId);
     if (machine === null || group === undefined || group.state === "Dead") return "unknown_group";
-    if (group.state !== "Empty" && group.protocolType !== CONSUMER_PROTOCOL_TYPE) return "group_not_empty";
+    if (group.state !== "Empty" && group.membership.protocolType !== CONSUMER_PROTOCOL_TYPE) return "group_not_empty";
     const outcomes = partitions.map(({ topic, partition }): PartitionOutcome => {
       if (!this.#hasPartition(topic, partition)) return { topic, partition, error: "unknown_partition" };
       return {
@@ -294,7 +294,7 @@ export class GroupService implements GroupsApi {
 
   // -- Internals ----------------------------------------------------------------------------------------------------
 
-  *#lagsOf({ groupId, offsets, leases }: ClassicGroup, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
+  *#lagsOf({ groupId, offsets, leases }: Group, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
     for (const { topic, partition, committed } of commits) {
       const replica = this.#options.topics.get(topic)?.replicas[partition];
       const leased = leases.partitionOf({ topic, partition });

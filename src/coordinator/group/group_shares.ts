@@ -8,7 +8,7 @@ import type { SentinelError } from "../../base/errors.ts";
 import { FairShare, type Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
-import type { ClassicGroup } from "./classic_group.ts";
+import type { Group } from "./group.ts";
 
 const REMEDIES = {
   groups: "Delete unused groups",
@@ -59,14 +59,14 @@ export class GroupShares {
   }
 
   /** Charges the group's current size. A null `group` releases everything. */
-  update(charge: GroupCharge, group: ClassicGroup | null): void {
+  update(charge: GroupCharge, group: Group | null): void {
     this.#set(charge, "groups", group === null ? 0 : 1);
     this.#set(charge, "offsets", group?.offsets.weight ?? 0);
-    this.#set(charge, "memberBytes", group?.memberBytes ?? 0);
+    this.#set(charge, "memberBytes", group?.membership.memberBytes ?? 0);
   }
 
   /** Gives a group that has no owner yet to `owner`. */
-  adopt(charge: GroupCharge, group: ClassicGroup, owner: Owner): void {
+  adopt(charge: GroupCharge, group: Group, owner: Owner): void {
     if (charge.owner !== null || owner === null) return;
     this.update(charge, null);
     charge.owner = owner;

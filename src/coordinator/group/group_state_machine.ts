@@ -1,6 +1,6 @@
 /**
  * The groups of one `__consumer_offsets` partition while this node leads it. Feeds requests, timers and append results
- * to the pure `ClassicGroup` state machines and executes their effects. A response that reports a change is sent only
+ * to the pure `Group` state machines and executes their effects. A response that reports a change is sent only
  * after the change is committed to the log.
  *
  * - A generation that was not stored with its assignment can be reused after a crash. No member owned partitions in it.
@@ -18,12 +18,13 @@ import type { InternalLog } from "../runtime/internal_log.ts";
 import { type Cancel, type Clock, timeBoundsOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
-import { ClassicGroup, emptyTotals, type GroupOffset, type GroupTotals } from "./classic_group.ts";
+import { emptyTotals, Group, type GroupOffset, type GroupTotals } from "./group.ts";
 import type { QueueShares } from "./lease/group_leases.ts";
 import { emptyCharge, type GroupCharge, type GroupShares } from "./group_shares.ts";
 import {
   done,
   type DoneResult,
+  type GroupEffect,
   type GroupRecord,
   type GroupResult,
   type GroupSettings,
@@ -59,7 +60,7 @@ export interface GroupStateMachineOptions {
 
 /** A group with its timer. */
 interface Entry {
-  readonly group: ClassicGroup;
+  readonly group: Group;
   readonly charge: GroupCharge;
   timer: Cancel | null;
   timerMs: number;
@@ -98,11 +99,11 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   /** The groups that are not Dead, in creation order. */
-  *groups(): IterableIterator<ClassicGroup> {
+  *groups(): IterableIterator<Group> {
     for (const { group } of this.#entries.values()) if (group.state !== "Dead") yield group;
   }
 
-  get(groupId: string): ClassicGroup | undefined {
+  get(groupId: string): Group | undefined {
     return this.#entries.get(groupId)?.group;
   }
 
@@ -115,7 +116,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     if (typeof entry === "string") return Promise.resolve(fail(entry));
     const { shares } = this.#options;
     shares.adopt(entry.charge, entry.group, owner);
-    if (shares.check("memberBytes", entry.charge.owner, entry.group.bytesAddedBy(request)) !== null) {
+    if (shares.check("memberBytes", entry.charge.owner, entry.group.membership.bytesAddedBy(request)) !== null) {
       // Removes the group if it was just created.
       this.#processEffects(entry);
       return Promise.resolve(fail("coordinator_unavailable"));
@@ -135,7 +136,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     if (error !== null) return Promise.resolve(syncFailure(error));
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return Promise.resolve(syncFailure("unknown_member"));
-    let addedBytes = -entry.group.assignmentBytes;
+    let addedBytes = -entry.group.membership.assignmentBytes;
     for (const { length } of request.assignments.values()) addedBytes += length;
     if (this.#options.shares.check("memberBytes", entry.charge.owner, addedBytes) !== null) {
       return Promise.resolve(syncFailure("coordinator_unavailable"));
@@ -144,14 +145,14 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     return this.#submit(
       entry,
       syncFailure,
-      (requestId, now) => entry.group.sync({ ...request, assignments }, requestId, now),
+      (requestId, now) => entry.group.membership.sync({ ...request, assignments }, requestId, now),
     );
   }
 
   heartbeat(groupId: string, identity: MemberIdentity): ErrorCode | null {
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return "unknown_member";
-    const result = entry.group.heartbeat(identity, this.now);
+    const result = entry.group.membership.heartbeat(identity, this.now);
     this.#processEffects(entry);
     return result;
   }
@@ -159,7 +160,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   leave(groupId: string, members: readonly LeavingMember[]): LeaveOutcome[] {
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return members.map((member) => ({ ...member, error: "unknown_member" }));
-    const outcomes = entry.group.leave(members, this.now);
+    const outcomes = entry.group.membership.leave(members, this.now);
     this.#processEffects(entry);
     return outcomes;
   }
@@ -176,7 +177,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   change(
     groupId: string,
     createIfMissing: boolean,
-    operation: (group: ClassicGroup, requestId: RequestId, now: Now) => void,
+    operation: (group: Group, requestId: RequestId, now: Now) => void,
     owner: Owner = null,
   ): Promise<DoneResult> {
     if (this.#isUnloaded) return Promise.resolve(done("not_coordinator"));
@@ -248,7 +249,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   stop(): void {
     this.#isStopping = true;
     for (const entry of [...this.#entries.values()]) {
-      entry.group.failPendingRequests("not_coordinator");
+      entry.group.membership.failPendingRequests("not_coordinator");
       this.#processEffects(entry);
       entry.timer?.();
       entry.timer = null;
@@ -275,7 +276,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
 
   #createEntry(groupId: string): Entry {
     return {
-      group: new ClassicGroup(groupId, this.#options.settings, this.totals),
+      group: new Group(groupId, this.#options.settings, this.totals),
       charge: emptyCharge(),
       timer: null,
       timerMs: Infinity,
@@ -283,7 +284,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   /** Stored groups are loaded even if they exceed the limit on groups. */
-  #loadedGroup(groupId: string): ClassicGroup {
+  #loadedGroup(groupId: string): Group {
     let entry = this.#entries.get(groupId);
     if (entry === undefined) this.#entries.set(groupId, entry = this.#createEntry(groupId));
     return entry.group;
@@ -321,7 +322,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     while (group.deadlineMs <= now.monotonicMs) group.tick(now);
     for (const effect of group.drainEffects()) {
       if (effect.kind === "reply") this.#reply(effect.requestId, effect.result);
-      else this.#append(entry, effect.write, withOwner(effect.records, entry.charge.owner));
+      else this.#append(entry, effect);
     }
     this.#options.shares.update(entry.charge, group.isRemovable || this.#isUnloaded ? null : group);
     if (group.isRemovable) {
@@ -338,7 +339,9 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     waiting.respond(result);
   }
 
-  #append(entry: Entry, write: number, records: readonly GroupRecord[]): void {
+  #append(entry: Entry, effect: Extract<GroupEffect, { kind: "append" }>): void {
+    const { write, reloadOnFailure } = effect;
+    const records = withOwner(effect.records, entry.charge.owner);
     const onAppended = (failure: ErrorCode | null): void => {
       // `onUnloaded` has already failed all pending requests.
       if (this.#isUnloaded) return;
@@ -346,7 +349,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       entry.group.appended(write, failure, this.now);
       this.#processEffects(entry);
     };
-    const acknowledged = this.#log.append(records);
+    const acknowledged = this.#log.append(records, { reloadOnFailure });
     acknowledged.then(() => onAppended(null), (thrown: unknown) => onAppended(writeFailure(asSentinelError(thrown))));
   }
 

@@ -190,7 +190,12 @@ export type OwnedGroupRecord = GroupRecord & { readonly chargedTo?: string };
 export type GroupEffect =
   | { readonly kind: "reply"; readonly requestId: RequestId; readonly result: GroupResult }
   /** Append the records as one batch, then call `appended(write, …)`. Completions must be reported in append order. */
-  | { readonly kind: "append"; readonly write: WriteId; readonly records: readonly GroupRecord[] };
+  | {
+    readonly kind: "append";
+    readonly write: WriteId;
+    readonly records: readonly GroupRecord[];
+    readonly reloadOnFailure: boolean;
+  };
 
 export interface GroupListing {
   readonly groupId: string;
@@ -272,9 +277,23 @@ export class GroupEffects {
   }
 
   append(records: readonly GroupRecord[], onComplete: WriteOutcome): void {
+    this.#append(records, onComplete, false);
+  }
+
+  /**
+   * Appends records that are already applied in memory and cannot be undone. If the append fails, the group is discarded
+   * and loaded again from the log, and its pending requests fail with `not_coordinator`.
+   */
+  appendOrReload(records: readonly GroupRecord[], onDurable: (now: Now) => void): void {
+    this.#append(records, (failure, now) => {
+      if (failure === null) onDurable(now);
+    }, true);
+  }
+
+  #append(records: readonly GroupRecord[], onComplete: WriteOutcome, reloadOnFailure: boolean): void {
     const write = this.#nextWrite++;
     this.#writes.set(write, onComplete);
-    this.#effects.push({ kind: "append", write, records });
+    this.#effects.push({ kind: "append", write, records, reloadOnFailure });
   }
 
   appended(write: WriteId, failure: ErrorCode | null, now: Now): void {

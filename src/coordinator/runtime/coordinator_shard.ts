@@ -1,7 +1,8 @@
 /**
  * One partition of an internal topic and the state machine built from it. The state is in memory only while this node
  * leads the partition, and is reloaded for each epoch, because a new epoch may lack the last records of the previous
- * one. It is also reloaded when appends that had timed out are committed after all.
+ * one. It is also reloaded when appends that had timed out are committed after all, and when an append with
+ * `reloadOnFailure` fails.
  *
  * Startup and failover both load the records in the background. A role change unloads the state machine immediately,
  * even during a load.
@@ -39,6 +40,10 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
   readonly #options: CoordinatorShardOptions<R, M>;
   #term: Term<M> | null = null;
   #loading: Promise<void> = Promise.resolve();
+  #backoffMs = 0;
+  #failedMs = -Infinity;
+  /** Ends the current backoff early. */
+  #endBackoff: (() => void) | null = null;
 
   constructor(options: CoordinatorShardOptions<R, M>) {
     this.#options = options;
@@ -82,14 +87,38 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
   #unload(): void {
     const term = this.#term;
     this.#term = null;
+    this.#endBackoff?.();
     term?.machine.onUnloaded();
   }
 
-  async #load(epoch: Epoch): Promise<void> {
+  /** Replays the log once the outcome of the earlier appends is known. The backoff spares a node whose disk is full. */
+  #reload(epoch: Epoch, log: InternalLog<R>): void {
+    const { clock } = this.#options;
+    const { coordinatorReloadBackoffMsMin: minMs, coordinatorReloadBackoffMsMax: maxMs } = LIMITS;
+    const nowMs = clock.monotonicMs();
+    this.#backoffMs = nowMs - this.#failedMs > 2 * maxMs ? minMs : Math.min(2 * this.#backoffMs, maxMs);
+    this.#failedMs = nowMs;
+    this.#unload();
+    const backoff = new Promise<void>((resolve) => {
+      const cancel = clock.after(this.#backoffMs, resolve);
+      this.#endBackoff = () => {
+        cancel();
+        resolve();
+      };
+    });
+    this.#loading = this.#load(epoch, backoff.then(() => log.whenSettled()));
+  }
+
+  async #load(epoch: Epoch, ready: Promise<void> | null = null): Promise<void> {
     const log = new InternalLog({ ...this.#options, epoch });
     const machine = this.#options.createStateMachine(log);
     const term: Term<M> = { epoch, lateCommits: this.replica.lateCommits, machine, error: "coordinator_loading" };
     this.#term = term;
+    void log.failed.then(() => {
+      if (this.#term === term) this.#reload(epoch, log);
+    });
+    if (ready !== null) await ready;
+    if (this.#term !== term) return;
     const current = (): M => {
       if (this.#term !== term) {
         throw new SentinelError("not_coordinator", "Partition leadership changed during the load");

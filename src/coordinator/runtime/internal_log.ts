@@ -34,8 +34,17 @@ export interface InternalLogOptions<R> {
   readonly onError: (error: SentinelError) => void;
 }
 
+export interface InternalAppendOptions {
+  /**
+   * Set if the state machine has already applied the records and cannot undo them. If the append fails, the log rejects
+   * all later appends, which may depend on this one, and the shard reloads the state machine.
+   */
+  readonly reloadOnFailure?: boolean;
+}
+
 interface QueuedAppend {
   readonly batch: RecordBatch;
+  readonly options: InternalAppendOptions;
   readonly settle: (acknowledged: Promise<void>) => void;
 }
 
@@ -44,10 +53,24 @@ export class InternalLog<R> {
   readonly #queue: QueuedAppend[] = [];
   readonly #lateCommits: number | undefined;
   #isDraining = false;
+  /** The appends that the replica has accepted and not yet acknowledged or rejected. */
+  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #failed = Promise.withResolvers<void>();
+  #hasFailed = false;
 
   constructor(options: InternalLogOptions<R>) {
     this.#options = options;
     this.#lateCommits = options.replica.lateCommits;
+  }
+
+  /** Resolves when an append with `reloadOnFailure` fails, before that append's own promise is rejected. */
+  get failed(): Promise<void> {
+    return this.#failed.promise;
+  }
+
+  /** Resolves when every append that has reached the replica has succeeded or failed. */
+  async whenSettled(): Promise<void> {
+    await Promise.allSettled(this.#inFlight);
   }
 
   /**
@@ -75,7 +98,7 @@ export class InternalLog<R> {
    * Appends the records as one batch, in the order of the calls. Resolves when it is as durable as the topic requires.
    * Never throws synchronously, so callers roll back a batch that `buildInternalBatch` rejects like any failed write.
    */
-  append(records: readonly R[]): Promise<void> {
+  append(records: readonly R[], options: InternalAppendOptions = {}): Promise<void> {
     const { replica, clock, format, onError } = this.#options;
     let batch: RecordBatch;
     try {
@@ -84,16 +107,16 @@ export class InternalLog<R> {
       // Kafka's group responses carry only an error code, so the reason is logged.
       const error = asSentinelError(thrown);
       onError(error);
-      return Promise.reject(error);
+      return Promise.reject(this.#fail(error, options));
     }
     const capacity = this.#isDraining ? null : replica.waitForCapacity();
-    if (!this.#isDraining && capacity === null) return this.#appendNow(batch);
+    if (!this.#isDraining && capacity === null) return this.#appendNow(batch, options);
     if (this.#queue.length >= LIMITS.internalAppendsQueuedMax) {
       const detail = `The append queue of ${this.#name} is full (${this.#queue.length} appends)`;
-      return Promise.reject(new SentinelError("overloaded", detail));
+      return Promise.reject(this.#fail(new SentinelError("overloaded", detail), options));
     }
     return new Promise((resolve, reject) => {
-      this.#queue.push({ batch, settle: (acknowledged) => void acknowledged.then(resolve, reject) });
+      this.#queue.push({ batch, options, settle: (acknowledged) => void acknowledged.then(resolve, reject) });
       if (capacity !== null) void this.#drain(capacity);
     });
   }
@@ -105,13 +128,30 @@ export class InternalLog<R> {
     return partitionName(topic, partition);
   }
 
-  async #appendNow(batch: RecordBatch): Promise<void> {
+  async #appendNow(batch: RecordBatch, options: InternalAppendOptions): Promise<void> {
     const { replica, epoch } = this.#options;
     // The epoch does not fence a state machine that was replaced within it.
-    if (replica.lateCommits !== this.#lateCommits) {
+    if (this.#hasFailed || replica.lateCommits !== this.#lateCommits) {
       throw new SentinelError("not_leader", `The coordinator of ${this.#name} was reloaded`);
     }
-    await replica.append([batch], { epoch }).acknowledged;
+    let acknowledged: Promise<unknown> | null = null;
+    try {
+      acknowledged = replica.append([batch], { epoch }).acknowledged;
+      this.#inFlight.add(acknowledged);
+      await acknowledged;
+    } catch (thrown) {
+      throw this.#fail(asSentinelError(thrown), options);
+    } finally {
+      if (acknowledged !== null) this.#inFlight.delete(acknowledged);
+    }
+  }
+
+  #fail(error: SentinelError, { reloadOnFailure = false }: InternalAppendOptions): SentinelError {
+    if (reloadOnFailure) {
+      this.#hasFailed = true;
+      this.#failed.resolve();
+    }
+    return error;
   }
 
   /** Appends the queued batches one at a time as capacity becomes available, preserving their order. */
@@ -122,9 +162,9 @@ export class InternalLog<R> {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       try {
         for (; capacity !== null; capacity = replica.waitForCapacity()) await capacity;
-        next.settle(this.#appendNow(next.batch));
+        next.settle(this.#appendNow(next.batch, next.options));
       } catch (thrown) {
-        next.settle(Promise.reject(asSentinelError(thrown)));
+        next.settle(Promise.reject(this.#fail(asSentinelError(thrown), next.options)));
       }
       this.#queue.shift();
       if (this.#queue.length > 0) capacity = replica.waitForCapacity();

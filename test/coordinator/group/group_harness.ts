@@ -1,4 +1,4 @@
-/** Drives one `ClassicGroup` with named members for scripts and randomized tests, and formats its results as text. */
+/** Drives one `Group` with named members for scripts and randomized tests, and formats its results as text. */
 import assert from "node:assert/strict";
 import type { ErrorCode } from "../../../src/base/errors.ts";
 import {
@@ -7,7 +7,7 @@ import {
   writeAssignment,
   writeSubscription,
 } from "../../../src/coordinator/group/consumer_protocol.ts";
-import { ClassicGroup } from "../../../src/coordinator/group/classic_group.ts";
+import { Group } from "../../../src/coordinator/group/group.ts";
 import type {
   GroupEffect,
   GroupRecord,
@@ -42,7 +42,7 @@ export interface JoinOptions {
 const WALL_MS = 1_700_000_000_000;
 
 export class GroupHarness {
-  group: ClassicGroup;
+  group: Group;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];
   /** The in-flight appends. */
@@ -57,7 +57,7 @@ export class GroupHarness {
 
   constructor(settings: GroupSettings = GROUP_SETTINGS) {
     this.settings = settings;
-    this.group = new ClassicGroup("g", settings);
+    this.group = new Group("g", settings);
   }
 
   get now(): Now {
@@ -89,7 +89,7 @@ export class GroupHarness {
   ): RequestId {
     const encoded = new Map([...assignments].map(([memberId, partitions]) => [memberId, writeAssignment(partitions)]));
     const request = { instanceId: null, ...identity, protocolType: null, protocolName: null, assignments: encoded };
-    return this.submit((requestId) => this.group.sync(request, requestId, this.now));
+    return this.submit((requestId) => this.group.membership.sync(request, requestId, this.now));
   }
 
   commit(identity: { memberId: string; generation: number }, partition: TopicPartition, offset: number): RequestId {
@@ -146,7 +146,7 @@ export class GroupHarness {
   /** Simulates a crash and restart: rebuilds the group from the stored records. */
   restart(): void {
     this.pending.clear();
-    this.group = new ClassicGroup("g", this.settings);
+    this.group = new Group("g", this.settings);
     for (const record of this.records) this.group.restore(record, this.now);
   }
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { emptyTotals } from "../../../src/coordinator/group/classic_group.ts";
+import { emptyTotals } from "../../../src/coordinator/group/group.ts";
 import { GroupOffsets } from "../../../src/coordinator/group/group_offsets.ts";
 import type { CommittedOffset } from "../../../src/coordinator/group/types.ts";
 

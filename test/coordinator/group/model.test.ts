@@ -6,7 +6,7 @@ import { RandomMembers } from "./random_members.ts";
 const RUNS = bySize(20, 200, 2_000);
 const STEPS = 400;
 
-test("ClassicGroup matches the model under random members, and eventually stabilizes (I29, I30, I31)", () => {
+test("Group matches the model under random members, and eventually stabilizes (I29, I30, I31)", () => {
   const seen = { stable: 0, restarts: 0, fenced: 0, failedAppends: 0, commits: 0 };
   for (let seed = 1; seed <= RUNS; seed++) {
     const members = new RandomMembers(seed);

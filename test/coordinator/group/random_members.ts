@@ -173,7 +173,7 @@ export class RandomMembers {
 
   #heartbeat(member: Member): void {
     const { memberId, generation, instanceId } = member;
-    const error = this.#harness.group.heartbeat({ memberId, generation, instanceId }, this.#harness.now);
+    const error = this.#harness.group.membership.heartbeat({ memberId, generation, instanceId }, this.#harness.now);
     if (error === null) return;
     if (error === "unknown_member" || error === "member_fenced" || error === "illegal_generation") {
       this.#resetMemberId(member);
@@ -227,7 +227,10 @@ export class RandomMembers {
 
   #leave(member: Member): void {
     if (member.memberId === "") return;
-    this.#harness.group.leave([{ memberId: member.memberId, instanceId: member.instanceId }], this.#harness.now);
+    this.#harness.group.membership.leave(
+      [{ memberId: member.memberId, instanceId: member.instanceId }],
+      this.#harness.now,
+    );
     this.#resetMemberId(member);
     member.state = "out";
   }

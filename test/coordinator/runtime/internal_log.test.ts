@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { InternalFormat } from "../../../src/cluster/internal_batch.ts";
+import { CoordinatorShard } from "../../../src/coordinator/runtime/coordinator_shard.ts";
 import { InternalLog, type ReplayTarget } from "../../../src/coordinator/runtime/internal_log.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { AppendOptions, Replica, ReplicaAppend } from "../../../src/cluster/replica.ts";
@@ -29,6 +30,10 @@ class FakeReplica {
   readonly startOffset = 0;
   readonly failure = null;
   epoch = 3;
+  readonly isLeader = true;
+  readonly onRole = new Set<() => void>();
+  /** The result of the following appends. */
+  acknowledged = Promise.resolve();
   readonly batches: RecordBatch[] = [];
   #onCapacity: (() => void) | null = null;
 
@@ -54,7 +59,7 @@ class FakeReplica {
     if (epoch !== this.epoch) throw new SentinelError("not_leader", "another epoch");
     const first = this.batches.length;
     this.batches.push(...batches);
-    return { first, acknowledged: Promise.resolve() };
+    return { first, acknowledged: this.acknowledged };
   }
 
   read(from: number): RecordBatch[] {
@@ -159,4 +164,57 @@ test("InternalLog.append keeps the order of queued appends, and rejects them aft
   replica.freeCapacity();
   for (const each of late) await assert.rejects(each, { code: "not_leader" });
   assert.equal(replica.batches.length, 3);
+});
+
+test("CoordinatorShard reloads after a failed append with reloadOnFailure, once earlier appends have settled", async () => {
+  const replica = new FakeReplica();
+  const clock = new ManualClock();
+  const shard = new CoordinatorShard({
+    replica: replica as unknown as Replica,
+    format: TEXT,
+    clock,
+    compression: currentPlatform({ memory: true }).compression,
+    onError: () => {},
+    createStateMachine: (log: InternalLog<string>) => {
+      const read: string[] = [];
+      return { ...collect(read), read, log, onLoaded: () => {}, onUnloaded: () => void read.push("unloaded") };
+    },
+  });
+  const loaded = async () => {
+    await shard.loaded;
+    assert.ok(typeof shard.machine !== "string");
+    return shard.machine;
+  };
+  const advance = async (ms: number) => {
+    clock.advance(ms);
+    await new Promise((resolve) => setTimeout(resolve, 0));
+  };
+  const failAppend = (log: InternalLog<string>, reloadOnFailure: boolean) => {
+    replica.epoch += 1;
+    const failed = log.append(["failed"], { reloadOnFailure });
+    replica.epoch -= 1;
+    return assert.rejects(failed, { code: "not_leader" });
+  };
+
+  const first = await loaded();
+  await failAppend(first.log, false);
+  assert.equal(shard.machine, first);
+
+  const slow = Promise.withResolvers<void>();
+  replica.acknowledged = slow.promise;
+  const earlier = first.log.append(["earlier"]);
+  await Promise.all([failAppend(first.log, true), assert.rejects(first.log.append(["later"]), { code: "not_leader" })]);
+  assert.deepEqual(first.read, ["unloaded"]);
+  await advance(LIMITS.coordinatorReloadBackoffMsMax);
+  assert.equal(shard.machine, "coordinator_loading");
+  slow.resolve();
+  await earlier;
+  const second = await loaded();
+  assert.deepEqual(second.read, ["earlier"]);
+
+  await failAppend(second.log, true);
+  await advance(LIMITS.coordinatorReloadBackoffMsMin);
+  assert.equal(shard.machine, "coordinator_loading", "the backoff doubles");
+  await advance(LIMITS.coordinatorReloadBackoffMsMin);
+  assert.deepEqual((await loaded()).read, ["earlier"]);
 });

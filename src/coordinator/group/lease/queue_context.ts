@@ -18,7 +18,7 @@ import type { Random } from "../../../platform/random.ts";
 import type { Authorizer } from "../../../security/authorizer.ts";
 import type { Identity } from "../../../security/identity.ts";
 import { leaderLogs, type PartitionClient, type ReadableLog } from "../../runtime/partition_client.ts";
-import type { ClassicGroup } from "../classic_group.ts";
+import type { Group } from "../group.ts";
 import type { GroupCoordinator } from "../group_coordinator.ts";
 import type { GroupStateMachine } from "../group_state_machine.ts";
 import type { GroupLag } from "../groups_api.ts";
@@ -76,7 +76,7 @@ export class QueueHandle {
     return new QueueHandle(options, machine, groupId);
   }
 
-  get group(): ClassicGroup | undefined {
+  get group(): Group | undefined {
     return this.machine.get(this.groupId);
   }
 

@@ -1,0 +1,351 @@
+/**
+ * A group as a pure state machine: its committed offsets, its leases and queue settings, and a `Membership` that
+ * implements the group's protocol. Its inputs are requests, time and append results; its outputs (`drainEffects`) are
+ * responses and records to append. An offset commit is acknowledged only after its record is committed to the log.
+ */
+import type { ErrorCode } from "../../base/errors.ts";
+import { partitionName } from "../../base/ids.ts";
+import { emptyQueueShares, GroupLeases, type LeasesReset, type QueueShares } from "./lease/group_leases.ts";
+import { ClassicGroup } from "./classic_group.ts";
+import { CONSUMER_PROTOCOL_TYPE, writeAssignment, writeSubscription } from "./consumer_protocol.ts";
+import {
+  type CommitRequest,
+  done,
+  type GroupDescription,
+  type GroupEffect,
+  GroupEffects,
+  type GroupListing,
+  type GroupRecord,
+  type GroupSettings,
+  type GroupState,
+  joinFailure,
+  type JoinRequest,
+  type MemberDescription,
+  type Now,
+  type OffsetToCommit,
+  type RequestId,
+  type SettingsPolicy,
+  type TopicPartition,
+  type WriteId,
+} from "./types.ts";
+import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
+import { InvalidRecords } from "./invalid_records.ts";
+import type { Membership, MembershipDescription } from "./membership.ts";
+
+/** Totals over all groups of one coordinator shard. */
+export type GroupTotals = OffsetTotals & { readonly queues: QueueShares };
+
+export function emptyTotals(queues = emptyQueueShares()): GroupTotals {
+  return { committedOffsets: 0, groupsByTopic: new Map(), queues };
+}
+
+/** The topic of a committed offset. `topicId` is null if the record does not include it. */
+export interface GroupOffset {
+  readonly topic: string;
+  readonly topicId: string | null;
+}
+
+export class Group {
+  readonly groupId: string;
+  readonly offsets: GroupOffsets;
+  readonly leases: GroupLeases;
+  /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
+  readonly invalidRecords = new InvalidRecords();
+  readonly #settings: GroupSettings;
+  readonly #effects = new GroupEffects();
+  #membership: Membership;
+  #isDeleted = false;
+
+  constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
+    this.groupId = groupId;
+    this.offsets = new GroupOffsets(groupId, totals);
+    this.leases = new GroupLeases(groupId, settings, this.#effects, this.offsets, totals.queues);
+    this.#settings = settings;
+    this.#membership = new ClassicGroup(groupId, settings, this.#effects);
+  }
+
+  get membership(): Membership {
+    return this.#membership;
+  }
+
+  get state(): GroupState {
+    return this.#membership.state;
+  }
+
+  get isQueue(): boolean {
+    return this.state === "Empty" && !this.leases.isEmpty;
+  }
+
+  /** When `tick` must next be called, on the monotonic clock, or Infinity if no timer is due. */
+  get deadlineMs(): number {
+    return this.#membership.deadlineMs;
+  }
+
+  /** Whether the group was deleted or never stored, so that it can be dropped from memory. */
+  get isRemovable(): boolean {
+    if (this.#effects.writesInFlight > 0) return false;
+    if (this.#isDeleted) return true;
+    return this.#membership.isUnused && this.offsets.isEmpty && this.leases.isEmpty && this.invalidRecords.isEmpty;
+  }
+
+  /** Returns and clears the pending effects. */
+  drainEffects(): readonly GroupEffect[] {
+    return this.#effects.drain();
+  }
+
+  appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
+    this.#effects.appended(write, failure, now);
+  }
+
+  tick(now: Now): void {
+    this.#membership.tick(now);
+  }
+
+  /** Replays one record from the log. All records are replayed before the first request. */
+  restore(record: GroupRecord, now: Now): void {
+    this.invalidRecords.supersede([record]);
+    if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
+    else if (record.type === "group") this.#membership.restore(record, now);
+    else this.leases.restore(record, now);
+  }
+
+  /**
+   * Handles a stored record whose value cannot be decoded, and describes the consequence. Invalid membership is
+   * discarded, because members rejoin by themselves. An invalid offset or lease is not: consumers would then skip or
+   * repeat records without noticing.
+   */
+  restoreInvalid(tombstone: GroupRecord, now: Now): string {
+    const group = `group ${JSON.stringify(this.groupId.slice(0, 100))}`;
+    if (tombstone.type === "group") {
+      this.#membership.restoreInvalid(tombstone, now);
+      return `The members of ${group} must rejoin; its committed offsets are kept`;
+    }
+    this.invalidRecords.add(tombstone);
+    const commit = tombstone.type === "offset"
+      ? `an offset is committed for ${partitionName(tombstone.topic, tombstone.partition)} or `
+      : "";
+    return `Unless a later record replaces it, the offsets and leases of ${group} are unavailable until ` +
+      `${commit}the group is deleted`;
+  }
+
+  /** Called after the replay. */
+  onLoaded(now: Now): void {
+    this.#membership.onLoaded(now);
+  }
+
+  // -- Members ------------------------------------------------------------------------------------------------------
+
+  join(request: JoinRequest, requestId: RequestId, now: Now): void {
+    if (this.leases.hasSettings || this.leases.isHeld(now)) {
+      return this.#effects.reply(requestId, joinFailure("inconsistent_group_protocol", request.memberId));
+    }
+    this.#membership.join(request, requestId, now);
+  }
+
+  /**
+   * Returns why leases cannot be acquired or acknowledged, or null. A group uses either members or leases, never both.
+   */
+  validateLeaseRequest(): ErrorCode | null {
+    if (this.state === "Dead" || this.leases.isSuspended || !this.invalidRecords.isEmpty) {
+      return "coordinator_unavailable";
+    }
+    return this.state === "Empty" ? null : "inconsistent_group_protocol";
+  }
+
+  /** Fails a request with `error`. */
+  reject(requestId: RequestId, error: ErrorCode): void {
+    this.#effects.reply(requestId, done(error));
+  }
+
+  // -- Offsets ------------------------------------------------------------------------------------------------------
+
+  /** Returns the error for an invalid offset commit, or null. */
+  validateOffsetCommit(request: CommitRequest, isTransactional: boolean, now: Now): ErrorCode | null {
+    if (this.state === "Dead") return "coordinator_unavailable";
+    if (this.leases.isHeld(now)) return "unknown_member";
+    return this.#membership.validateOffsetCommit(request, isTransactional);
+  }
+
+  commit(request: CommitRequest, requestId: RequestId, now: Now): void {
+    const error = this.validateOffsetCommit(request, false, now);
+    if (error !== null) return this.#effects.reply(requestId, done(error));
+    this.#membership.onOffsetCommit(request.memberId, now);
+    const { offsets } = request;
+    if (offsets.length === 0) return this.#effects.reply(requestId, done(null));
+    this.offsets.beginCommit(offsets);
+    const leases = this.leases.reset(offsets);
+    this.#effects.append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], (failure) => {
+      this.offsets.completeCommit(offsets, failure === null);
+      leases.settle(failure === null);
+      this.#effects.reply(requestId, done(failure));
+    });
+  }
+
+  /** Whether a member or a worker consumes this topic, in which case its offsets must not be deleted. */
+  isSubscribedTo(topic: string, now: Now): boolean {
+    if (this.leases.isHeld(now, topic) || this.leases.queue?.settings?.topics.includes(topic)) return true;
+    return this.#membership.isSubscribedTo(topic);
+  }
+
+  /** Deletes committed offsets. The caller must check `isSubscribedTo` first. */
+  deleteOffsets(partitions: readonly TopicPartition[], requestId: RequestId): void {
+    this.#appendTombstones(partitions, (failure) => this.#effects.reply(requestId, done(failure)));
+  }
+
+  /** Removes the committed offsets of deleted topics. */
+  removeDeletedTopicOffsets(isTopicDeleted: (offset: GroupOffset) => boolean): void {
+    this.#removeOffsets(
+      this.offsets.partitions().filter(({ topic, partition }) =>
+        isTopicDeleted({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
+      ),
+    );
+  }
+
+  /** Removes the committed offsets of a topic that was just deleted. */
+  onTopicDeleted(topic: string): void {
+    this.#removeOffsets(this.offsets.partitionsOf(topic));
+  }
+
+  /**
+   * Deletes the group and its committed offsets. Fails if it has members. A queue with settings is deleted even if it has
+   * active leases, but only if `settingsPolicy` allows it. Any other group must have none.
+   */
+  delete(requestId: RequestId, now: Now, settingsPolicy: SettingsPolicy = "keep"): void {
+    if (this.state === "Dead") return this.#effects.reply(requestId, done("unknown_group"));
+    if (this.leases.hasSettings && this.state === "Empty") {
+      if (settingsPolicy !== "delete") {
+        return this.reject(requestId, settingsPolicy === "keep" ? "group_not_empty" : "forbidden_group");
+      }
+      return this.leases.whenIdle((later) => {
+        if (this.state === "Dead") return this.reject(requestId, "unknown_group");
+        this.#deleteGroup(later, (failure) => this.#effects.reply(requestId, done(failure)));
+      }, now);
+    }
+    if (this.state !== "Empty" || this.leases.isHeld(now)) {
+      return this.#effects.reply(requestId, done("group_not_empty"));
+    }
+    this.#deleteGroup(now, (failure) => this.#effects.reply(requestId, done(failure)));
+  }
+
+  /** Deletes expired offsets, and deletes the group once it is empty and has no offsets left (KIP-211). */
+  expire(now: Now): void {
+    if (this.state === "Dead" || !this.invalidRecords.isEmpty || this.leases.hasSettings) return;
+    const expired = this.offsets.expired(
+      now.wallMs,
+      this.#settings.offsetsRetentionMinutes * 60_000,
+      (offset) => this.leases.isHeld(now, offset.topic) ? null : this.#membership.retentionStartMs(offset),
+    );
+    const shouldDelete = this.state === "Empty" && !this.leases.isHeld(now) &&
+      !this.#membership.hasPendingMembers &&
+      this.#effects.writesInFlight === 0 && expired.length === this.offsets.count;
+    if (shouldDelete) this.#deleteGroup(now, () => {});
+    else if (expired.length > 0) this.#appendTombstones(expired, () => {});
+  }
+
+  // -- Listing and describing ---------------------------------------------------------------------------------------
+
+  listing(now: Now): GroupListing {
+    const { protocolType, state } = this.#membership;
+    if (!this.leases.isHeld(now)) return { groupId: this.groupId, protocolType, state };
+    return { groupId: this.groupId, protocolType: CONSUMER_PROTOCOL_TYPE, state: "Stable" };
+  }
+
+  describe(now: Now): GroupDescription {
+    const leases = this.leases.describe(now);
+    const held = this.leases.heldPartitions(now);
+    const queue = this.isQueue ? { isQueue: true as const } : {};
+    const members = held.length > 0 ? leasesAsMember(held) : this.#membership.describe();
+    return { ...this.listing(now), ...members, generation: this.#membership.generation, leases, ...queue };
+  }
+
+  assertInvariants(): void {
+    this.#membership.assertInvariants();
+    this.leases.assertInvariants();
+  }
+
+  // -- Records ------------------------------------------------------------------------------------------------------
+
+  /**
+   * Removes the offsets of a deleted topic from memory immediately, so that a new topic with the same name does not
+   * inherit them. In-flight commits are removed when the tombstones are committed.
+   */
+  #removeOffsets(partitions: readonly TopicPartition[]): void {
+    if (partitions.length === 0) return;
+    for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
+    const leases = this.leases.reset(partitions);
+    leases.settle(true);
+    this.#appendTombstones(partitions, () => {}, { records: leases.records, settle: () => {} });
+  }
+
+  #offsetRecord({ topic, partition, committed }: OffsetToCommit): GroupRecord {
+    return { type: "offset", group: this.groupId, topic, partition, value: committed };
+  }
+
+  #appendTombstones(
+    partitions: readonly TopicPartition[],
+    onComplete: (failure: ErrorCode | null) => void,
+    leases: LeasesReset = this.leases.reset(partitions),
+  ): void {
+    if (partitions.length === 0) return onComplete(null);
+    const records = partitions.map((each): GroupRecord => ({
+      type: "offset",
+      group: this.groupId,
+      ...each,
+      value: null,
+    }));
+    this.#effects.append([...records, ...leases.records], (failure) => {
+      leases.settle(failure === null);
+      if (failure === null) {
+        for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
+      }
+      onComplete(failure);
+    });
+  }
+
+  /**
+   * Deletes the group. It rejects joins while the tombstones are in flight, and returns to Empty if the write fails.
+   */
+  #deleteGroup(now: Now, onComplete: (failure: ErrorCode | null) => void): void {
+    const partitions = this.offsets.partitions();
+    const records = partitions.map((each): GroupRecord => ({
+      type: "offset",
+      group: this.groupId,
+      ...each,
+      value: null,
+    }));
+    const leases = this.leases.resetAll();
+    const membership = this.#membership.beginDelete(now);
+    this.#effects.append(
+      [...records, ...leases.records, ...this.invalidRecords.tombstones, ...membership],
+      (failure, later) => {
+        leases.settle(failure === null);
+        if (failure === null) {
+          for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);
+          this.#isDeleted = true;
+        } else this.#membership.cancelDelete(later);
+        onComplete(failure);
+      },
+    );
+  }
+}
+
+/**
+ * Presents all lease workers to Kafka's tools as one member that owns their partitions. The tools then show the group's
+ * progress, and do not reset or delete the group while it is in use.
+ */
+function leasesAsMember(
+  partitions: readonly TopicPartition[],
+): MembershipDescription {
+  const member: MemberDescription = {
+    memberId: "leases",
+    instanceId: null,
+    clientId: "http",
+    clientHost: "/http",
+    rebalanceTimeoutMs: -1,
+    sessionTimeoutMs: -1,
+    subscription: writeSubscription([...new Set(partitions.map(({ topic }) => topic))]),
+    assignment: writeAssignment(partitions),
+    partitions,
+  };
+  return { protocol: "lease", leader: member.memberId, members: [member] };
+}
