@@ -5,7 +5,7 @@ import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { type SimulatedProcess, startProcess } from "../../adapters/simulation/platform.ts";
-import type { SentinelError } from "../../src/base/errors.ts";
+import { SentinelError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
@@ -138,7 +138,12 @@ export class BrokerNode {
     const stopping = (async () => {
       running.broker.endWaits();
       await running.listener.stop(STOP_DEADLINE_MS);
-      await running.broker.close();
+      await running.broker.close().catch((thrown: unknown) => {
+        // A broker must report a disk error during shutdown, and `sentinel serve` then exits with a failure. That is
+        // correct only after an injected fault, and the next boot is checked as one after a kill.
+        const isDiskError = thrown instanceof SentinelError && thrown.code === "storage_error";
+        if (!isDiskError || !this.needsRestart) throw thrown;
+      });
     })();
     await Promise.race([stopping, process.disk.halted]);
     if (process.disk.isHalted) return;
