@@ -1,6 +1,7 @@
 /** Verifies what whole nodes do with the journal: upgrades, and corruption with and without other replicas. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PlatformError } from "../../src/base/errors.ts";
 import { hasJournal, readIdentity } from "../../src/storage/data_directory.ts";
 import { readJournal } from "../../src/storage/segments/journal_format.ts";
 import type { FaultyDisk } from "../storage/faulty_disk.ts";
@@ -69,6 +70,27 @@ for (const list of [null, "a:9092"]) {
     disk.put("/data/meta.properties", new TextEncoder().encode(meta.replace("format=3", "format=2")));
     const restarted = await world.serve("a", list, disk);
     assert.deepEqual(await world.read(restarted, "orders"), [...WARM_UP, "kept"]);
+  });
+}
+
+for (const file of ["/data/journal", "/data/journal-checkpoint"]) {
+  test(`a read error in ${file} fails the startup with a remedy, and loses nothing if it is transient`, async () => {
+    const world = new OperatorFixture();
+    const node = await world.serve("a", null, undefined, SEGMENTS);
+    await warmUp(world, node);
+    await world.send(node, "orders", "last");
+    const disk = world.crash(node, "lost");
+    disk.beforeRead = (path) => {
+      if (path === file) throw new PlatformError("io", "read", path);
+    };
+    const failed = world.launch("a", null, disk);
+    await assert.rejects(world.ready(failed), new RegExp(`Cannot read ${file}: .* move it out of /data`));
+    const [healed, moved] = [disk.crash("kill"), world.crash(failed)];
+    await moved.remove(file);
+    const withoutFile = world.launch("a", null, moved);
+    await assert.rejects(world.ready(withoutFile), /missing or corrupt.* setting sentinel.format=2 in/);
+    world.crash(withoutFile);
+    assert.deepEqual(await world.read(await world.serve("a", null, healed), "orders"), [...WARM_UP, "last"]);
   });
 }
 

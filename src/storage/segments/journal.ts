@@ -113,9 +113,12 @@ export class Journal {
     // If a kill interrupted an update of the checkpoint, complete it. A power loss could otherwise bring back an older
     // tail, with entries whose generations this process has not seen.
     await disk.syncDirectory(path);
-    this.#checkpointFile = await SlotFile.read(checkpointLocationOf(this.#options));
+    const onReadError = (thrown: unknown): never => {
+      throw thrown instanceof PlatformError ? unreadableJournalError(path, thrown) : thrown;
+    };
+    this.#checkpointFile = await SlotFile.read(checkpointLocationOf(this.#options)).catch(onReadError);
     await this.#checkpointFile?.store(0);
-    const { entries, tornPosition, corruption } = await readJournal(this.#options);
+    const { entries, tornPosition, corruption } = await readJournal(this.#options).catch(onReadError);
     this.#generationMax = entries.reduce((max, { generation }) => Math.max(max, generation), 0);
     const logs = entriesByLog(entries);
     await inParallel(logs.length, (at) => this.#replay(logs[at]!));
@@ -356,4 +359,14 @@ export class Journal {
   #warn(message: string): void {
     this.#options.log?.("warn", message);
   }
+}
+
+/**
+ * A read error may be transient, so the journal is not given up automatically. The remedy makes it a missing journal,
+ * which marks a cluster node's replicas as suspect. Changing the directory's format would skip that.
+ */
+function unreadableJournalError(path: string, cause: PlatformError): SentinelError {
+  const detail = `${cause.message}. The journal may hold acknowledged records, so fix the cause and start again. If ` +
+    `the file stays unreadable, move it out of ${path}: the next startup then handles the journal as corrupt`;
+  return new SentinelError("storage_error", detail, { cause });
 }
