@@ -34,16 +34,21 @@ export const DENO_PERMISSIONS = [
 export function start(args) {
   const { runtime, rest } = args[0]?.startsWith("--runtime") ? parseRuntime(args) : { runtime: "bun", rest: args };
   const command = rest.length === 0 ? ["serve"] : rest;
-  // See `LIMITS.ioThreadsMin`. Bun starts its pool while it loads the source files.
-  process.env.UV_THREADPOOL_SIZE ??= String(Math.max(16, availableParallelism()));
+  sizeThreadPool();
   if (runtime === "bun") return runInForeground(BUN, [join(ROOT, "adapters/bun/main.ts"), ...command]);
   const flags = ["--config", join(ROOT, "deno.json"), ...DENO_PERMISSIONS];
   return runInForeground(DENO, ["run", ...flags, join(ROOT, "adapters/deno/main.ts"), ...command]);
 }
 
-/** Runs the benchmarks on the selected runtime. */
+/** See `LIMITS.ioThreadsMin`. Bun starts its pool while it loads the source files, so its parent must set the size. */
+function sizeThreadPool() {
+  process.env.UV_THREADPOOL_SIZE ??= String(Math.max(16, availableParallelism()));
+}
+
+/** Runs the benchmarks on the selected runtime. Brokers that they start from source get the binary's thread pool. */
 export function bench(args) {
   const { runtime, rest } = parseRuntime(args);
+  sizeThreadPool();
   if (runtime === "bun") return runInForeground(BUN, [join(ROOT, "bench/main.ts"), ...rest]);
   return runInForeground(DENO, [
     "run",

@@ -1,6 +1,7 @@
 /** Runs a Sentinel cluster with one `sentinel serve --cluster` process per node. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
+import process from "node:process";
 import { freeClusterPorts } from "../../test/cluster/free_ports.ts";
 import { commandFor, currentRuntime } from "../runtime.ts";
 import type { BenchContext } from "../workload.ts";
@@ -17,6 +18,7 @@ export interface ClusterOptions {
 export class ClusterProcess {
   readonly port: number;
   readonly #command: readonly string[];
+  readonly #environment = { ...process.env };
   readonly #readyFile: string;
   #child: ChildProcess;
   #exited!: Promise<void>;
@@ -33,12 +35,14 @@ export class ClusterProcess {
     this.#command = binaryPath === null
       ? commandFor(`adapters/${currentRuntime}/main.ts`, args)
       : [binaryPath, ...args];
+    // A binary runs with its own default. `npm run bench` sets the variable for brokers that run from source.
+    if (binaryPath !== null) delete this.#environment["UV_THREADPOOL_SIZE"];
     this.#child = this.#spawn();
   }
 
   #spawn(): ChildProcess {
     const [program, ...args] = this.#command;
-    const child = spawn(program!, args, { stdio: ["ignore", "ignore", "inherit"] });
+    const child = spawn(program!, args, { env: this.#environment, stdio: ["ignore", "ignore", "inherit"] });
     this.#exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
     return child;
   }

@@ -1,16 +1,20 @@
 /**
  * `shutdown`: the time from SIGTERM to exit of one node with 9,900 partitions that each have one record, and the time until
- * it is ready again. Requires Python. The smoke run does not, and stops a node without topics.
+ * it is ready again. The records are written just before the signal, so the shutdown must sync their segments.
  */
 import { mkdir } from "node:fs/promises";
-import { confluent, installConfluent } from "../peers/load_tools.ts";
+import { KafkaConnection } from "../kafka_connection.ts";
+import { assertSuccess, createTopicRequest, produceRequest } from "../kafka_frames.ts";
+import { createBatch } from "../payloads.ts";
 import { startCluster, waitUntilAllReady } from "../peers/sentinel_cluster.ts";
 import { comparisonOf } from "../rounds.ts";
 import { median } from "../statistics.ts";
 import { type BenchContext, withBaseline, withoutBaseline, type Workload } from "../workload.ts";
 
 const WORKLOAD = "shutdown";
-const PARTITIONS = 9_900;
+/** Several topics, because creating 9,900 partitions in one request can exceed its timeout. */
+const FULL = { topics: 33, partitions: 300 };
+const SMOKE = { topics: 1, partitions: 2 };
 const ROUNDS = 3;
 /** The default timeout would end a slow shutdown early and hide its duration. */
 const FLAGS = ["--shutdown-timeout-ms", "600000"];
@@ -43,12 +47,7 @@ async function restart(context: BenchContext, binaryPath: string | null): Promis
   await mkdir(context.directory);
   const node = (await startCluster(context, 1, { binaryPath, flags: FLAGS }))[0]!;
   try {
-    if (!context.isSmoke) {
-      installConfluent();
-      const topic = { topic: "bench", partitions: PARTITIONS };
-      await confluent(node.port, { do: "create", ...topic, config: {} });
-      await confluent(node.port, { do: "spread", ...topic, rate: PARTITIONS / 3, seconds: 3 });
-    }
+    await fill(context, node.port);
     const stoppingMs = performance.now();
     await node.stop();
     const stoppedMs = performance.now();
@@ -58,5 +57,24 @@ async function restart(context: BenchContext, binaryPath: string | null): Promis
     return { stop: stoppedMs - stoppingMs, start: performance.now() - stoppedMs };
   } finally {
     await node.stop("SIGKILL");
+  }
+}
+
+/** Creates the partitions, then writes one record of 1 KB to each. */
+async function fill({ platform, isSmoke }: BenchContext, port: number): Promise<void> {
+  const { topics, partitions } = isSmoke ? SMOKE : FULL;
+  const names = Array.from({ length: topics }, (_, at) => `bench-${at}`);
+  const batch = createBatch(1, 1_000).bytes;
+  const connection = await KafkaConnection.open(platform.network, port);
+  try {
+    for (const name of names) {
+      assertSuccess("createTopics", await connection.send(createTopicRequest(name, partitions, {})));
+    }
+    for (const name of names) {
+      const sent = Array.from({ length: partitions }, (_, at) => connection.send(produceRequest(name, at, batch)));
+      for (const response of await Promise.all(sent)) assertSuccess("produce", response);
+    }
+  } finally {
+    connection.close();
   }
 }
