@@ -5,7 +5,7 @@ import { compileWriter, type WriteFunction } from "./compile_writer.ts";
 import type { Fields, StructInput, StructValue } from "./field.ts";
 import { SchemaReader } from "./schema_reader.ts";
 import { SchemaWriter } from "./schema_writer.ts";
-import { hasVersion, parseVersions, type VersionRange } from "./versions.ts";
+import { parseVersions, type VersionRange } from "./versions.ts";
 
 /** Why the input does not match the schema. */
 export interface SchemaError {
@@ -40,6 +40,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
   readonly fields: F;
   readonly versions: VersionRange;
   readonly declared: SchemaVersions;
+  readonly #flexibleVersions: VersionRange | null;
   readonly #readers: (ReadFunction | undefined)[] = [];
   readonly #writers: (WriteFunction | undefined)[] = [];
 
@@ -50,6 +51,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
     this.fields = fields;
     this.declared = declared;
     this.versions = versions;
+    this.#flexibleVersions = parseVersions(declared.flexible);
   }
 
   hasVersion(version: number): boolean {
@@ -57,7 +59,8 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
   }
 
   isFlexible(version: number): boolean {
-    return hasVersion(this.declared.flexible, version);
+    const flexible = this.#flexibleVersions;
+    return flexible !== null && version >= flexible.min && version <= flexible.max;
   }
 
   /**
