@@ -21,7 +21,10 @@ export function bySize<T>(quick: T, deep: T, release: T = deep): T {
   return { quick, deep, release }[TEST_SIZE];
 }
 
-/** A test that `npm test` skips, because it is slow and catches only rare bugs. */
+/**
+ * A test that `npm test` skips, because it is slow and catches only rare bugs. The runner selects these tests by the
+ * suffix of their titles, so they must not depend on other tests of the file.
+ */
 export function deepTest(title: string, run: () => Promise<void> | void): void {
-  if (TEST_SIZE !== "quick") test(title, run);
+  if (TEST_SIZE !== "quick") test(`${title} (deep)`, run);
 }

@@ -6,49 +6,71 @@
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { writeClientTable } from "./client_table.mjs";
-import { BINARY, BUN, has, ROOT } from "./paths.mjs";
-import { runStep } from "./steps.mjs";
+import { BINARY, BUN, ROOT } from "./paths.mjs";
+import { runSteps } from "./steps.mjs";
 
 const FOLDER = "test/interop";
+const CACHE = join(ROOT, ".interop");
+/** Suites spend most of their time waiting for timeouts, so more of them run at once than a small host has cores. */
+const SLOTS = 3;
+/**
+ * Suites that run a cluster through elections, or whose checks involve time: quotas, token lifetimes, session and proxy
+ * timeouts. Each takes two slots, so that it never runs with another of them, and with at most one other suite.
+ */
+const TIMING_SENSITIVE = [
+  "access",
+  "cluster_group",
+  "cluster_restart",
+  "proxies",
+  "queue_drill",
+  "signed_tokens",
+  "workerd_cluster",
+];
 
 /**
- * Runs all suites, or only the named ones, and returns the exit code. Naming a suite also enables its dependencies that
- * take minutes to build. `--table` runs no suite and generates `docs/kafka-clients.md` from the latest results.
+ * Runs the short forms of all suites, or the long forms of the named ones, and returns the exit code. `--table` runs no
+ * suite and generates `docs/kafka-clients.md` from the latest results.
  */
 export async function runInterop(names) {
   if (names.includes("--table")) return writeClientTable();
-  const files = has(FOLDER) ? readdirSync(join(ROOT, FOLDER)).filter((file) => /\.interop\.(ts|mjs)$/.test(file)) : [];
-  const cache = join(ROOT, ".interop");
-  const sums = { passed: 0, failed: 0 };
-  for (const file of files.sort()) {
-    const name = file.replace(/\.interop\.\w+$/, "");
-    if (names.length > 0 && !names.includes(name)) continue;
-    mkdirSync(cache, { recursive: true });
-    const result = await runSuite(name, file, cache, names.length > 0);
-    sums.passed += result.passed;
-    sums.failed += result.failed;
+  const steps = interopSteps(names.length > 0);
+  const known = steps.map(({ name }) => name);
+  const unknown = names.filter((name) => !known.includes(name));
+  if (unknown.length > 0) {
+    console.error(`No such suite: ${unknown.join(", ")}. The suites are: ${known.sort().join(", ")}`);
+    return 2;
   }
+  const sums = await runSuites(steps.filter(({ name }) => names.length === 0 || names.includes(name)));
   console.log(`${sums.passed} passed, ${sums.failed} failed`);
   return sums.failed === 0 ? 0 : 1;
 }
 
-async function runSuite(name, file, cache, isNamed) {
-  const result = await runStep({
-    name,
-    command: file.endsWith(".ts") ? BUN : process.execPath,
-    args: [join(ROOT, FOLDER, file)],
-    env: { SENTINEL_INTEROP_CACHE: cache, SENTINEL_BINARY: BINARY, SENTINEL_INTEROP_NAMED: isNamed ? "1" : "" },
-    count: countSuite,
+/** Runs steps of `interopSteps`, and returns their totals. */
+export function runSuites(steps) {
+  mkdirSync(CACHE, { recursive: true });
+  return runSteps(steps, SLOTS);
+}
+
+/**
+ * Returns one step per suite. A long form runs at full size and builds the dependencies that take minutes. It runs
+ * alone, because it may print timings.
+ */
+export function interopSteps(isLong) {
+  const files = readdirSync(join(ROOT, FOLDER)).filter((file) => /\.interop\.(ts|mjs)$/.test(file));
+  const steps = files.sort().map((file) => {
+    const name = file.replace(/\.interop\.\w+$/, "");
+    return {
+      name,
+      command: file.endsWith(".ts") ? BUN : process.execPath,
+      args: [join(ROOT, FOLDER, file)],
+      env: { SENTINEL_INTEROP_CACHE: CACHE, SENTINEL_BINARY: BINARY, SENTINEL_INTEROP_NAMED: isLong ? "1" : "" },
+      count: countSuite,
+      cannotRun: (output) => /^cannot run: (.*)$/.exec(output.trimEnd().split("\n").at(-1))?.[1] ?? null,
+      slots: isLong ? SLOTS : TIMING_SENSITIVE.includes(name) ? 2 : 1,
+    };
   });
-  const cannot = /^cannot run: (.*)$/.exec(result.output.trimEnd().split("\n").at(-1) ?? "");
-  if (cannot !== null) {
-    console.log(`not run ${name}: ${cannot[1]}`);
-    return { passed: 0, failed: 0 };
-  }
-  if (result.failed > 0) console.log(`---- ${name}\n${result.output.trimEnd()}\n----`);
-  const mark = result.failed > 0 ? "FAILED" : "ok    ";
-  console.log(`${mark} ${name}  ${result.passed} passed, ${result.failed} failed  ${(result.ms / 1000).toFixed(1)} s`);
-  return result;
+  // The steps with the most slots go first, so that the others fill the remaining slot.
+  return steps.sort((one, other) => other.slots - one.slots);
 }
 
 export function countSuite(output) {

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { withLock } from "./lock.mjs";
 import { ROOT } from "./paths.mjs";
 
 /**
@@ -12,6 +13,10 @@ export function nodeProgram(major) {
   if (Number(process.versions.node.split(".")[0]) === major) return process.execPath;
   const name = `node-${process.platform}-${process.arch}`;
   const directory = join(process.env.SENTINEL_INTEROP_CACHE ?? join(ROOT, ".interop"), `node-${major}`);
+  return withLock(directory, () => installNode(directory, name, major));
+}
+
+function installNode(directory, name, major) {
   const program = join(directory, "node_modules", name, "bin/node");
   if (existsSync(program)) return program;
   mkdirSync(directory, { recursive: true });

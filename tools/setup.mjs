@@ -3,21 +3,22 @@
  * is fast when nothing is missing, is safe to run concurrently, and logs only to stderr.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { acquireLock, releaseLock } from "./lock.mjs";
 import { BUN, BUN_PACKAGE, DENO, DENO_PACKAGE, ROOT } from "./paths.mjs";
 
 const LOCK = join(ROOT, ".setup-lock");
-const LOCK_OWNER = join(LOCK, "pid");
-/** A lock without a pid file is still being created, or its creator died. It counts as abandoned after this long. */
-const LOCK_UNOWNED_MS_MAX = 10_000;
-const LOCK_POLL_MS = 100;
 const PROGRESS_EVERY_MS = 8_000;
 
 /** Installs whatever is missing. On failure, prints the reason and exits. */
 export async function setUp() {
   if (isReady()) return;
-  acquireLock();
+  try {
+    acquireLock(LOCK);
+  } catch (error) {
+    fail(`Cannot set up in ${ROOT}: ${error.message}`);
+  }
   try {
     if (!packagesAreInstalled()) await installPackages();
     // --ignore-scripts skips the install scripts that put the two executables in place, so run them explicitly.
@@ -25,7 +26,7 @@ export async function setUp() {
     if (!existsSync(DENO)) await runPackageScript(DENO_PACKAGE, "install.cjs");
     if (!isReady()) fail("Setup finished, but bun or deno does not run on this machine");
   } finally {
-    rmSync(LOCK, { recursive: true, force: true });
+    releaseLock(LOCK);
   }
 }
 
@@ -93,53 +94,9 @@ function run(command, args, options) {
 }
 
 /** Waits until no other setup is running in this checkout. Takes over a lock whose owner has exited. */
-function acquireLock() {
-  let hasLogged = false;
-  while (true) {
-    try {
-      mkdirSync(LOCK);
-      writeFileSync(LOCK_OWNER, String(process.pid));
-      return;
-    } catch (error) {
-      if (error.code !== "EEXIST") fail(`Cannot set up in ${ROOT}: ${error.message}`);
-    }
-    if (lockIsAbandoned()) rmSync(LOCK, { recursive: true, force: true });
-    else if (!hasLogged) console.error("Waiting for another setup in this checkout to finish...");
-    hasLogged = true;
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_POLL_MS);
-  }
-}
-
-function lockIsAbandoned() {
-  let owner = 0;
-  try {
-    owner = Number(readFileSync(LOCK_OWNER, "utf8"));
-  } catch {
-    owner = 0;
-  }
-  if (owner === 0) {
-    const status = statSync(LOCK, { throwIfNoEntry: false });
-    return status !== undefined && Date.now() - status.mtimeMs > LOCK_UNOWNED_MS_MAX;
-  }
-  try {
-    process.kill(owner, 0);
-    return false;
-  } catch (error) {
-    return error.code === "ESRCH";
-  }
-}
-
 function fail(reason) {
   console.error(reason);
-  releaseLock();
+  // `process.exit()` skips `finally` blocks.
+  releaseLock(LOCK);
   process.exit(1);
-}
-
-/** Releases the lock if this process holds it. `fail` needs this because `process.exit()` skips `finally` blocks. */
-function releaseLock() {
-  try {
-    if (readFileSync(LOCK_OWNER, "utf8") === String(process.pid)) rmSync(LOCK, { recursive: true, force: true });
-  } catch {
-    // The lock does not exist.
-  }
 }

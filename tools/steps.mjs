@@ -9,6 +9,8 @@
  * - `count`: parses `{passed, failed}` from the output. Without it, the step counts as one test.
  * - `silentMsMax`: overrides `SILENT_MS_MAX`.
  * - `mostlyWaits`: the step uses little CPU and does not count toward the concurrency limit.
+ * - `slots`: how much of the concurrency limit the step takes. The default is 1.
+ * - `cannotRun`: parses from the output why this host cannot run the step, or null. Such a step counts as no test.
  */
 import { spawn } from "node:child_process";
 import { ROOT } from "./paths.mjs";
@@ -22,11 +24,17 @@ const CONCURRENCY = 2;
 const SILENT_MS_MAX = 10 * 60_000;
 /** The interval between progress lines, which are printed even without a terminal. */
 const PROGRESS_EVERY_MS = 8_000;
+/** Progress lines name a test that has run for this long. */
+const SLOW_TEST_MS = 30_000;
 /** Matches a passed test: `(pass) title [1.20ms]` (Bun), `title ... ok (1ms)` (Deno) or `✔ title (1.2ms)` (Node.js). */
 const PASSED_TEST = /^(?:\(pass\) .*|.* \.\.\. ok \(\S+\)|\s*✔ .* \(\S+ms\))\n/gm;
+/** Matches the line that Deno starts before a test, and completes after it. */
+const STARTED_TEST = /^(.+) \.\.\.\s*$/;
+/** Matches the line that Bun prints before the tests of a file. */
+const STARTED_FILE = /^(\S+\.test\.ts):$/gm;
 const PROGRESS_COLUMNS_MAX = 70;
 
-/** Maps each running child process to its step name, start time and output so far. */
+/** Maps each running child process to its step name, start time, time of its last output, and output so far. */
 const running = new Map();
 let progressTimer = null;
 
@@ -66,7 +74,8 @@ export function runStep(step) {
     const child = spawn(step.command, step.args, { cwd: ROOT, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
     const chunks = [];
     let timedOut = false;
-    running.set(child, { name: step.name, startMs, chunks });
+    const state = { name: step.name, startMs, outputMs: startMs, chunks };
+    running.set(child, state);
     progressTimer ??= setInterval(() => console.log(progressLine()), PROGRESS_EVERY_MS);
     const silentMsMax = step.silentMsMax ?? SILENT_MS_MAX;
     const timer = setTimeout(() => {
@@ -76,6 +85,7 @@ export function runStep(step) {
     for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (chunk) => {
         chunks.push(chunk);
+        state.outputMs = performance.now();
         timer.refresh();
       });
     }
@@ -92,16 +102,31 @@ export function runStep(step) {
     };
     child.on("error", (error) => end(1, `Cannot start ${step.command}: ${error.message}\n`));
     child.on("close", (code, signal) => {
-      if (timedOut) end(1, `Killed: no output for ${silentMsMax / 1000} s\n`);
+      if (timedOut) end(1, hangNote(Buffer.concat(chunks).toString("utf8"), silentMsMax));
       else end(code ?? 1, signal === null ? "" : `Terminated by ${signal}\n`);
     });
   });
 }
 
+/** Returns the test (Deno) or the file (Bun) that was running when this output ended, or null. */
+export function runningTest(output) {
+  const title = STARTED_TEST.exec(output.slice(output.lastIndexOf("\n") + 1))?.[1];
+  return title === undefined ? [...output.matchAll(STARTED_FILE)].at(-1)?.[1] ?? null : `"${title}"`;
+}
+
+function hangNote(output, silentMs) {
+  const test = runningTest(output);
+  return test === null
+    ? `Killed: no output for ${silentMs / 1000} s\n`
+    : `\nKilled: no output for ${silentMs / 1000} s in ${test}\n`;
+}
+
 function progressLine() {
-  const parts = [...running.values()].map(({ name, startMs, chunks }) => {
+  const parts = [...running.values()].map(({ name, startMs, outputMs, chunks }) => {
     const seconds = Math.round((performance.now() - startMs) / 1_000);
-    return `${name} ${seconds} s${progressOf(Buffer.concat(chunks).toString("utf8"))}`;
+    const output = Buffer.concat(chunks).toString("utf8");
+    const slowTest = performance.now() - outputMs > SLOW_TEST_MS ? runningTest(output) : null;
+    return `${name} ${seconds} s${progressOf(output)}${slowTest === null ? "" : `, waiting for ${slowTest}`}`;
   });
   return `...    ${parts.join("; ")}`;
 }
@@ -116,6 +141,7 @@ export function progressOf(output) {
 
 /** A step fails if its exit code is not 0, regardless of its summary. A test step that ran no tests also fails. */
 export function outcome(step, code, output) {
+  if (step.cannotRun?.(output)) return { passed: 0, failed: 0 };
   const counted = step.count === undefined ? { passed: code === 0 ? 1 : 0, failed: 0 } : step.count(output);
   const isOk = code === 0 && counted.failed === 0 && counted.passed > 0;
   return { passed: counted.passed, failed: isOk ? 0 : Math.max(1, counted.failed) };
@@ -124,25 +150,26 @@ export function outcome(step, code, output) {
 /**
  * Runs all steps. Prints a line as each one finishes, plus the output if it failed. Returns the totals and the results.
  */
-export async function runSteps(steps) {
+export async function runSteps(steps, concurrency = CONCURRENCY) {
   const waiting = [...steps];
   const started = new Map();
+  const slotsOf = ({ mostlyWaits = false, slots = 1 }) => mostlyWaits ? 0 : slots;
   let slotsUsed = 0;
   const ended = new Set();
   const results = [];
   while (waiting.length > 0 || started.size > 0) {
     while (true) {
-      const at = waiting.findIndex(({ after = [], mostlyWaits = false }) =>
-        (mostlyWaits || slotsUsed < CONCURRENCY) && after.every((name) => ended.has(name))
+      const at = waiting.findIndex((step) =>
+        slotsUsed + slotsOf(step) <= concurrency && (step.after ?? []).every((name) => ended.has(name))
       );
       if (at < 0) break;
       const [step] = waiting.splice(at, 1);
-      if (!step.mostlyWaits) slotsUsed += 1;
+      slotsUsed += slotsOf(step);
       started.set(step.name, runStep(step));
     }
     const result = await Promise.race(started.values());
     started.delete(result.step.name);
-    if (!result.step.mostlyWaits) slotsUsed -= 1;
+    slotsUsed -= slotsOf(result.step);
     ended.add(result.step.name);
     results.push(result);
     printResult(result);
@@ -154,8 +181,10 @@ export async function runSteps(steps) {
 }
 
 function printResult({ step, passed, failed, ms, output }) {
+  const reason = step.cannotRun?.(output);
+  if (reason) return console.log(`not run ${step.name}: ${reason}`);
   if (failed > 0) console.log(`---- ${step.name}\n${output.replace(PASSED_TEST, "").trimEnd()}\n----`);
   const counts = step.count === undefined ? "" : `${passed} passed, ${failed} failed`;
   const mark = failed > 0 ? "FAILED" : "ok    ";
-  console.log(`${mark} ${step.name.padEnd(16)} ${counts.padEnd(28)} ${(ms / 1000).toFixed(1)} s`);
+  console.log(`${mark} ${step.name.padEnd(30)} ${counts.padEnd(28)} ${(ms / 1000).toFixed(1)} s`);
 }

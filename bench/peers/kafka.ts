@@ -20,6 +20,8 @@ import { kafkaLibraries, KafkaUnavailable } from "./kafka_libraries.mjs";
 const CLUSTER_ID = "SentinelPeerKafkaCluster".slice(0, 22);
 const START_MS_MAX = 180_000;
 const STOP_MS_MAX = 10_000;
+/** The JVM flags that use the least CPU time in a short run. Benchmarks must not start Kafka with them. */
+const SHORT_RUN_FLAGS = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
 export interface RunningKafka extends AsyncDisposable {
   readonly host: string;
@@ -40,9 +42,18 @@ export async function startKafka(
   cache: string,
   overrides: Readonly<Record<string, string>> = {},
   parentFolder: string = tmpdir(),
+  javaFlags: readonly string[] = [],
 ): Promise<RunningKafka> {
-  const [kafka] = await startKafkaCluster(cache, 1, overrides, parentFolder);
+  const [kafka] = await startKafkaCluster(cache, 1, overrides, parentFolder, javaFlags);
   return kafka!;
+}
+
+/** Like `startKafka`, for tests that compare behavior and do not measure speed. */
+export function startKafkaForTest(
+  cache: string,
+  overrides: Readonly<Record<string, string>> = {},
+): Promise<RunningKafka> {
+  return startKafka(cache, overrides, tmpdir(), SHORT_RUN_FLAGS);
 }
 
 /** Like `startKafka`, but starts a cluster of `count` processes. The caller must stop each of them. */
@@ -51,12 +62,15 @@ export async function startKafkaCluster(
   count: number,
   overrides: Readonly<Record<string, string>>,
   parentFolder: string,
+  javaFlags: readonly string[] = [],
 ): Promise<RunningKafka[]> {
   const libraries = kafkaLibraries(cache);
   const nodes: KafkaNode[] = [];
   for (let id = 1; id <= count; id++) nodes.push({ id, port: await freePort(), controllerPort: await freePort() });
   const starts = await Promise.allSettled(
-    nodes.map((node) => startNode(libraries, withOverrides(propertiesOf(node, nodes), overrides), node, parentFolder)),
+    nodes.map((node) =>
+      startNode(libraries, withOverrides(propertiesOf(node, nodes), overrides), node, parentFolder, javaFlags)
+    ),
   );
   const running = starts.flatMap((start) => start.status === "fulfilled" ? [start.value] : []);
   const failed = starts.find((start) => start.status === "rejected");
@@ -86,6 +100,7 @@ async function startNode(
   settings: Readonly<Record<string, string>>,
   { port }: KafkaNode,
   parentFolder: string,
+  javaFlags: readonly string[],
 ): Promise<RunningKafka> {
   const folder = await mkdtemp(join(parentFolder, "sentinel-kafka-"));
   const dataPath = join(folder, "data");
@@ -95,14 +110,14 @@ async function startNode(
   const classPath = ["-cp", `${libraries}/*`];
   const formatted = spawnSync(
     "java",
-    [...classPath, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", properties],
+    [...SHORT_RUN_FLAGS, ...classPath, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", properties],
     { encoding: "utf8" },
   );
   if (formatted.error !== undefined) throw new KafkaUnavailable(`java: ${formatted.error.message}`);
   if (formatted.status !== 0) throw new Error(`Cannot format Kafka's storage directory: ${formatted.stderr}`);
   const log = openSync(join(folder, "server.log"), "w");
   const startedMs = performance.now();
-  const child = spawn("java", ["-Xms512m", "-Xmx1g", ...classPath, "kafka.Kafka", properties], {
+  const child = spawn("java", ["-Xms512m", "-Xmx1g", ...javaFlags, ...classPath, "kafka.Kafka", properties], {
     stdio: ["ignore", log, log],
   });
   const stop = async (): Promise<void> => {

@@ -1,8 +1,9 @@
 /** Downloads Apache Kafka's jars from the Maven repository and caches them in a directory that the caller chooses. */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, renameSync } from "node:fs";
+import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { withLock } from "../../tools/lock.mjs";
 
 const POM = fileURLToPath(new URL("./kafka.pom.xml", import.meta.url));
 const FETCH_MS_MAX = 300_000;
@@ -30,8 +31,11 @@ export function kafkaLibraries(cache) {
  */
 export function mavenLibraries(cache, name, pom) {
   const libraries = join(cache, name);
-  if (existsSync(libraries)) return libraries;
-  mkdirSync(cache, { recursive: true });
+  withLock(libraries, () => existsSync(libraries) || download(pom, libraries));
+  return libraries;
+}
+
+function download(pom, libraries) {
   const part = `${libraries}.part`;
   const args = ["-q", "-B", "-f", pom, "dependency:copy-dependencies", `-DoutputDirectory=${part}`];
   const copied = spawnSync("mvn", args, { encoding: "utf8", timeout: FETCH_MS_MAX });
@@ -41,5 +45,4 @@ export function mavenLibraries(cache, name, pom) {
     throw new KafkaUnavailable(`mvn failed: ${line}`);
   }
   renameSync(part, libraries);
-  return libraries;
 }

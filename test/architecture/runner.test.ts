@@ -1,15 +1,41 @@
 import { deepEqual, doesNotMatch, equal, match, throws } from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { clientTable } from "../../tools/client_table.mjs";
-import { countSuite } from "../../tools/interop.mjs";
+import { countSuite, interopSteps } from "../../tools/interop.mjs";
+import { withLock } from "../../tools/lock.mjs";
 import { countNode } from "../../tools/node_tests.mjs";
+import { BUN, ROOT } from "../../tools/paths.mjs";
 import { releaseNotes } from "../../tools/release.mjs";
-import { outcome, progressOf, runStep } from "../../tools/steps.mjs";
-import { countBun, countDeno, knownBugSteps, sizedTests, testSteps } from "../../tools/test.mjs";
+import { outcome, progressOf, runningTest, runStep } from "../../tools/steps.mjs";
+import {
+  countBun,
+  countDeno,
+  deepTestSteps,
+  knownBugSteps,
+  quickTestSteps,
+  sizedTests,
+  testSteps,
+} from "../../tools/test.mjs";
 import { fileTimes, slowestFiles } from "../../tools/test_times.mjs";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
+
+interface Step {
+  readonly name: string;
+  readonly args: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  readonly after?: readonly string[];
+  readonly mostlyWaits?: boolean;
+}
+
+/** Returns the files that the steps run on a runtime. */
+function filesOf(steps: readonly Step[], runtime: string): string[] {
+  return steps.filter(({ name }) => name.startsWith(`${runtime} test`))
+    .flatMap(({ args }) => args.filter((arg) => arg.endsWith(".test.ts")).map((path) => path.replace("./", ""))).sort();
+}
 
 test("countBun() and countDeno() read the last summary", () => {
   deepEqual(countBun("(pass) a\n\n 130 pass\n 3 fail\n 1 error\nRan 133 tests"), { passed: 130, failed: 3 });
@@ -99,12 +125,6 @@ test("slowestFiles() sums test durations per file from Bun and Deno output", () 
 });
 
 test("testSteps() runs each test once per runtime, with waiting tests in separate steps", () => {
-  interface Step {
-    readonly name: string;
-    readonly args: readonly string[];
-    readonly after?: readonly string[];
-    readonly mostlyWaits?: boolean;
-  }
   const steps: readonly Step[] = testSteps("quick", ["test/bytes", "test/cli"]);
   deepEqual(steps.map(({ name, mostlyWaits }) => [name, mostlyWaits]), [
     ["bun test, waits", true],
@@ -120,6 +140,49 @@ test("testSteps() runs each test once per runtime, with waiting tests in separat
   deepEqual(ofBinary.map(({ name, after }) => [name, after]), [["compile", undefined], ["bun test, waits", [
     "compile",
   ]]]);
+});
+
+test("the quick and deep steps together run every file once at the quick size on each runtime", () => {
+  const all = readdirSync(join(ROOT, "test"), { recursive: true }).map((path) => `test/${path}`)
+    .filter((path) => path.endsWith(".test.ts")).sort();
+  const steps: readonly Step[] = [...quickTestSteps(), ...deepTestSteps("deep")];
+  const quick = steps.filter(({ env }) => env?.["SENTINEL_TEST_SIZE"] === "quick");
+  deepEqual(filesOf(quick, "bun"), all);
+  deepEqual(filesOf(quick, "deno"), all.filter((path) => !path.startsWith("test/binary/")));
+});
+
+test("deepTestSteps() runs every sized file on Bun, and at the release size also on Deno", () => {
+  const sized = sizedTests().sort();
+  deepEqual(filesOf(deepTestSteps("deep"), "bun"), sized);
+  const steps: readonly Step[] = deepTestSteps("release");
+  const full = steps.filter(({ env }) => env?.["SENTINEL_TEST_SIZE"] === "release");
+  deepEqual(filesOf(full, "deno"), sized.filter((path: string) => !path.startsWith("test/binary/")));
+  for (const path of filesOf(steps.filter(({ args }) => args.includes("--test-name-pattern")), "bun")) {
+    doesNotMatch(readFileSync(join(ROOT, path), "utf8"), /\bbySize[(<]|\bTEST_SIZE\b/, path);
+  }
+});
+
+test("interopSteps() runs long forms alone, and does not count a suite that cannot run", () => {
+  for (const { slots, env } of interopSteps(true)) deepEqual([slots, env.SENTINEL_INTEROP_NAMED], [3, "1"]);
+  const [step] = interopSteps(false);
+  deepEqual(outcome(step, 0, "cannot run: no Java\n"), { passed: 0, failed: 0 });
+  deepEqual(outcome(step, 0, "cannot run: no Java\ncrashed\n"), { passed: 0, failed: 1 });
+});
+
+test("runningTest() names the unfinished test of Deno and the current file of Bun", () => {
+  equal(runningTest("running 2 tests from ./a.mjs\na ... ok (1ms)\nb hangs ..."), '"b hangs"');
+  equal(runningTest("test/a.test.ts:\n(pass) a [1ms]\n\ntest/b.test.ts:\n(pass) b [1ms]\n"), "test/b.test.ts");
+  equal(runningTest("a ... ok (1ms)\n"), null);
+});
+
+test("withLock() takes over the lock of a dead process, and releases it after an error", async () => {
+  await using directory = await createTemporaryDirectory();
+  const path = join(directory.path, "tool");
+  mkdirSync(`${path}.lock`);
+  writeFileSync(`${path}.lock/pid`, String(spawnSync(BUN, ["--version"]).pid));
+  equal(withLock(path, () => existsSync(`${path}.lock`)), true);
+  throws(() => withLock(path, () => JSON.parse("")), SyntaxError);
+  deepEqual(readdirSync(directory.path), []);
 });
 
 test("sizedTests() returns the files that use test sizes", () => {

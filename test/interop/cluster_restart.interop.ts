@@ -11,17 +11,15 @@ import { type ClusterFaultOptions, runClusterFaults } from "../faults/cluster/cl
 import { FREEZE, KILL, NETWORK_PARTITIONS, RESTART, STOP } from "../faults/cluster/node_faults.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
-import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
+import { compileJava, JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { pythonEnvironment } from "./python_program.mjs";
-import { cacheDirectory, install } from "./suite.mjs";
+import { cacheDirectory } from "./suite.mjs";
 
 const PROGRAMS = join(ROOT, "test/interop/programs");
 const RESTARTS = 6;
 
 function prepare(cache: string): readonly ProducerCommand[] {
-  const classPath = kafkaClassPath(cache);
-  const classes = join(cache, "classes");
-  install("javac", ["-cp", classPath, "-d", classes, join(PROGRAMS, "KafkaClientsProducer.java")]);
+  const classPath = compileJava(cache, kafkaClassPath(cache), join(PROGRAMS, "KafkaClientsProducer.java"));
   return [
     {
       name: "librdkafka",
@@ -32,7 +30,7 @@ function prepare(cache: string): readonly ProducerCommand[] {
     {
       name: "Java",
       command: "java",
-      args: [...JAVA_FLAGS, "-cp", `${classes}:${classPath}`, "KafkaClientsProducer"],
+      args: [...JAVA_FLAGS, "-cp", classPath, "KafkaClientsProducer"],
     },
     {
       name: "franz-go",

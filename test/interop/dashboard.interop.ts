@@ -2,7 +2,7 @@
  * Verifies the dashboard in a real browser: opens and uses every view on both runtimes, and checks accessibility with
  * axe-core. `SENTINEL_PICTURES=FOLDER` saves a screenshot of each view.
  */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createClient, NonRetryable } from "../../adapters/web/client.ts";
@@ -13,7 +13,7 @@ import { ClusterProcesses } from "../processes/cluster_processes.ts";
 import { sentinel } from "../processes/sentinel_command.ts";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, runChecks } from "./counted_checks.mjs";
-import { cacheDirectory, install } from "./suite.mjs";
+import { npmPackageFile } from "./suite.mjs";
 
 const AXE = "axe-core@4.14.1";
 const MANY_TOPICS = 5_000;
@@ -34,10 +34,7 @@ interface Opened {
 }
 
 function installAxe(): string {
-  const folder = join(cacheDirectory(), "axe");
-  const file = join(folder, "node_modules/axe-core/axe.min.js");
-  if (!existsSync(file)) install("npm", ["install", "--silent", "--no-save", "--prefix", folder, AXE]);
-  return readFileSync(file, "utf8");
+  return readFileSync(npmPackageFile(AXE, "axe-core/axe.min.js"), "utf8");
 }
 
 async function open(chromium: string, axe: string, http: string): Promise<Opened> {

@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { startKafka } from "../../bench/peers/kafka.ts";
+import { startKafkaForTest } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { commandLine, startBroker } from "../clients/broker_process.mjs";
@@ -144,7 +144,7 @@ async function main(): Promise<number> {
   await using directory = await createTemporaryDirectory();
   try {
     const runner = new ToolRunner(compileToolRunner(cache, kafkaClassPath(cache)));
-    await using kafka = await startKafka(cache, AUTHORIZER);
+    await using kafka = await startKafkaForTest(cache, AUTHORIZER);
     const { secretFile, configFile } = generateSecret(directory.path, runtime);
     const broker = await startBroker(runtime, {
       dataPath: join(directory.path, "data"),

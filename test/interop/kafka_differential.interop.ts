@@ -9,7 +9,7 @@
  */
 import { join } from "node:path";
 import { bunPlatform } from "../../adapters/bun/platform.ts";
-import { type RunningKafka, startKafka } from "../../bench/peers/kafka.ts";
+import { type RunningKafka, startKafkaForTest } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
 import { startTestBroker } from "../../src/server/test_broker.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -281,7 +281,7 @@ async function compareWith(kafka: RunningKafka, cache: string): Promise<number> 
 async function main(): Promise<number> {
   const cache = process.env["SENTINEL_INTEROP_CACHE"] ?? ".interop";
   try {
-    await using kafka = await startKafka(cache);
+    await using kafka = await startKafkaForTest(cache);
     return await compareWith(kafka, cache);
   } catch (thrown) {
     if (!(thrown instanceof KafkaUnavailable)) throw thrown;

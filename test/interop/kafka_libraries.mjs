@@ -1,7 +1,10 @@
 /** Runs Apache Kafka's programs from the jars in the cache. */
 import { spawn, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { kafkaLibraries, KafkaUnavailable, mavenLibraries } from "../../bench/peers/kafka_libraries.mjs";
-import { CannotRun } from "./suite.mjs";
+import { CannotRun, install, installOnce } from "./suite.mjs";
 
 /**
  * The class path of Kafka's tools and client.
@@ -36,6 +39,20 @@ function classPathOf(download) {
 
 /** A small heap and only the C1 compiler, because these JVMs run for a few seconds. */
 export const JAVA_FLAGS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"];
+
+/**
+ * Compiles a Java source file, once per version of it, and returns `classPath` with its classes added.
+ * @param {string} cache
+ * @param {string} classPath
+ * @param {string} source
+ */
+export function compileJava(cache, classPath, source) {
+  const hash = createHash("sha256").update(readFileSync(source)).digest("hex");
+  const classes = join(cache, "classes", hash.slice(0, 16));
+  const flags = JAVA_FLAGS.map((flag) => `-J${flag}`);
+  installOnce(classes, classes, () => install("javac", [...flags, "-cp", classPath, "-d", classes, source]));
+  return `${classes}:${classPath}`;
+}
 
 /**
  * The Java version of DumpLogSegments starts from offset −1, so it warns about every segment that does not start at 0.

@@ -6,6 +6,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { withLock } from "../../tools/lock.mjs";
 import {
   DECLARED_SCHEMAS,
   type Definition,
@@ -57,7 +58,8 @@ function main(): number {
   try {
     const cache = cacheDirectory();
     const libraries = kafkaClassPath(cache).replace(/\/\*$/, "");
-    const failed = compare(unpack(libraries, join(cache, "definitions")));
+    const folder = join(cache, "definitions");
+    const failed = withLock(folder, () => compare(unpack(libraries, folder)));
     console.log(`${DECLARED_SCHEMAS.length - failed} passed, ${failed} failed`);
     return failed === 0 ? 0 : 1;
   } catch (error) {

@@ -15,8 +15,8 @@ import { RETRY } from "../processes/coordinator_kills.ts";
 import { ownKind } from "../processes/sentinel_command.ts";
 import { check, runChecks } from "./counted_checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
-import { JAVA_FLAGS, mavenClassPath } from "./kafka_libraries.mjs";
-import { cacheDirectory, debianProgram, install } from "./suite.mjs";
+import { compileJava, JAVA_FLAGS, mavenClassPath } from "./kafka_libraries.mjs";
+import { cacheDirectory, debianProgram } from "./suite.mjs";
 
 const PROGRAMS = join(ROOT, "test/interop/programs");
 const [ORDERS, HISTORY] = ["orders", "schema-history"];
@@ -33,9 +33,8 @@ async function linesOf(command: string, args: readonly string[], env?: NodeJS.Pr
 /** Installs Debezium. Returns a function that runs `DebeziumHistory` with its arguments. */
 function installDebezium(cache: string): (...args: string[]) => Promise<string[]> {
   const libraries = mavenClassPath(cache, "debezium", join(PROGRAMS, "debezium.pom.xml"));
-  const classes = join(cache, "debezium-classes");
-  install("javac", ["-cp", libraries, "-d", classes, join(PROGRAMS, "DebeziumHistory.java")]);
-  return (...args) => linesOf("java", [...JAVA_FLAGS, "-cp", `${classes}:${libraries}`, "DebeziumHistory", ...args]);
+  const classPath = compileJava(cache, libraries, join(PROGRAMS, "DebeziumHistory.java"));
+  return (...args) => linesOf("java", [...JAVA_FLAGS, "-cp", classPath, "DebeziumHistory", ...args]);
 }
 
 async function restartLeaders(cluster: ClusterProcesses, admin: kafkajs.Admin): Promise<void> {

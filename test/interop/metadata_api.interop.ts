@@ -4,7 +4,7 @@
  * `denokv`, which takes minutes, and runs against it. Timings are printed but not asserted.
  */
 import { type ChildProcess, spawn } from "node:child_process";
-import { cpSync, existsSync, writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createClient } from "../../adapters/web/client.ts";
@@ -17,7 +17,7 @@ import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses } from "../processes/cluster_processes.ts";
 import { gather, sentinel } from "../processes/sentinel_command.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
-import { cacheDirectory, install } from "./suite.mjs";
+import { cacheDirectory, install, installOnce } from "./suite.mjs";
 
 const DENOKV = "0.14.0";
 const [FAILOVERS, READS] = IS_NAMED ? [5, 3_000] : [1, 100];
@@ -51,7 +51,7 @@ async function startDenokv(stack: DisposableStack, folder: string): Promise<stri
   const root = join(cacheDirectory(), `denokv-${DENOKV}`);
   const program = join(root, "bin/denokv");
   const build = ["install", "denokv", "--version", DENOKV, "--locked", "--debug", "--root", root];
-  if (!existsSync(program)) install("cargo", build, { timeout: BUILD_MS_MAX, stdio: "inherit" });
+  installOnce(root, program, () => install("cargo", build, { timeout: BUILD_MS_MAX, stdio: "inherit" }));
   const address = `127.0.0.1:${await freeClusterPorts(currentPlatform().network, 1)}`;
   const args = ["--sqlite-path", join(folder, "kv"), "serve", "--access-token", KV_TOKEN, "--addr", address];
   stack.adopt(spawn(program, args, { stdio: "ignore" }), kill);

@@ -5,19 +5,19 @@
  *   npm run test:interop -- mirror_maker
  */
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { existsSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { Kafka, logLevel } from "kafkajs";
-import { startKafka } from "../../bench/peers/kafka.ts";
+import { startKafkaForTest } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
 import { ROOT } from "../../tools/paths.mjs";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal, numbered, until } from "../clients/checks.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
-import { cacheDirectory, CannotRun, install } from "./suite.mjs";
+import { mavenClassPath } from "./kafka_libraries.mjs";
+import { cacheDirectory, CannotRun } from "./suite.mjs";
 
 const FOLDER = join(ROOT, "deploy/mirror-maker");
 const TOPIC = "orders";
@@ -37,16 +37,6 @@ const CONFIGS = {
   "preallocate": "true",
 };
 const WAIT_MS_MAX = 100_000;
-
-function mirrorMaker(cache: string): string {
-  const libraries = join(cache, "mirror-maker");
-  if (!existsSync(libraries)) {
-    const part = `${libraries}.part`;
-    install("mvn", ["-q", "-B", "-f", FOLDER, "dependency:copy-dependencies", `-DoutputDirectory=${part}`]);
-    renameSync(part, libraries);
-  }
-  return libraries;
-}
 
 /** Returns the properties of `deploy/mirror-maker` with this run's addresses. */
 function propertiesFor(kafka: string, sentinel: string): string {
@@ -211,10 +201,10 @@ async function stop(child: ChildProcess): Promise<void> {
 
 async function main(): Promise<number> {
   const cache = cacheDirectory();
-  const libraries = mirrorMaker(cache);
+  const libraries = mavenClassPath(cache, "mirror-maker", FOLDER);
   const directory = mkdtempSync(join(tmpdir(), "sentinel-mirror-"));
   const run = new ClientRun("MirrorMaker 2", "4.3.1");
-  await using kafka = await startKafka(cache);
+  await using kafka = await startKafkaForTest(cache);
   const broker = await startBroker(process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun", {
     dataPath: join(directory, "data"),
   });
@@ -223,7 +213,7 @@ async function main(): Promise<number> {
     await fill(source);
     const properties = join(directory, "mirror.properties");
     writeFileSync(properties, propertiesFor(`${kafka.host}:${kafka.port}`, broker.address));
-    const java = ["-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", `${libraries}/*`];
+    const java = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", libraries];
     const mirror = spawn("java", [...java, "org.apache.kafka.connect.mirror.MirrorMaker", properties], {
       stdio: ["ignore", "ignore", "pipe"],
     });

@@ -6,6 +6,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
+import { withLock } from "../../tools/lock.mjs";
 import { nodeProgram } from "../../tools/node_program.mjs";
 import { buildPackage } from "../../tools/package.mjs";
 import { BUN, DENO, ROOT, TSC } from "../../tools/paths.mjs";
@@ -137,7 +138,7 @@ async function checkUnderNode(major, runners, project) {
 }
 
 async function checkAll(cache) {
-  const runners = installRunners(cache);
+  const runners = withLock(join(cache, "package-runners"), () => installRunners(cache));
   const tarball = buildPackage();
   const project = mkdtempSync(join(runners, "project-"));
   try {

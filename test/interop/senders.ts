@@ -9,9 +9,9 @@ import type { NativeClient } from "../../src/client/native/native_client.ts";
 import { PartitionReader } from "../../src/client/native/partition_reader.ts";
 import { BUN, ROOT } from "../../tools/paths.mjs";
 import { buildGoProgram } from "./go_program.mjs";
-import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
+import { compileJava, JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { pythonEnvironment } from "./python_program.mjs";
-import { debianProgram, install } from "./suite.mjs";
+import { debianProgram } from "./suite.mjs";
 
 export interface Security {
   /** The SASL mechanism. An empty string disables SASL. */
@@ -60,10 +60,8 @@ export const CLIENTS: Readonly<Record<string, Prepare>> = {
   },
   ...Object.fromEntries(Object.entries(PYTHON_CLIENTS).map(([name, requirement]) => [name, python(name, requirement)])),
   "Java kafka-clients": (cache) => {
-    const classPath = kafkaClassPath(cache);
-    const classes = join(cache, "classes");
-    install("javac", ["-cp", classPath, "-d", classes, join(programs, "Send.java")]);
-    return (...to) => ({ command: "java", args: [...JAVA_FLAGS, "-cp", `${classes}:${classPath}`, "Send", ...to] });
+    const classPath = compileJava(cache, kafkaClassPath(cache), join(programs, "Send.java"));
+    return (...to) => ({ command: "java", args: [...JAVA_FLAGS, "-cp", classPath, "Send", ...to] });
   },
   "sarama": go("sarama"),
   "franz-go": go("franz-go"),

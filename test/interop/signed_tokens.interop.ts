@@ -5,7 +5,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,9 +15,9 @@ import { commandLine, startBroker } from "../clients/broker_process.mjs";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, runChecks } from "./counted_checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
-import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
+import { compileJava, JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { pythonEnvironment } from "./python_program.mjs";
-import { cacheDirectory, install } from "./suite.mjs";
+import { cacheDirectory, install, npmPackageFile } from "./suite.mjs";
 
 const OIDC_SERVER = "oauth2-mock-server@9.4.0";
 const PROGRAMS = join(ROOT, "test/interop/programs");
@@ -36,9 +36,8 @@ interface Program {
 /** Installs and builds each client. The keys are also the names of its OAuth client, topic and group. */
 const CLIENTS: Record<string, (cache: string) => Program> = {
   "java": (cache) => {
-    const [classPath, classes] = [kafkaClassPath(cache), join(cache, "classes")];
-    install("javac", ["-cp", classPath, "-d", classes, join(PROGRAMS, "KafkaClientsOAuth.java")]);
-    return { command: ["java", ...JAVA_FLAGS, "-cp", `${classes}:${classPath}`, "KafkaClientsOAuth"] };
+    const classPath = compileJava(cache, kafkaClassPath(cache), join(PROGRAMS, "KafkaClientsOAuth.java"));
+    return { command: ["java", ...JAVA_FLAGS, "-cp", classPath, "KafkaClientsOAuth"] };
   },
   "librdkafka": (cache) => ({
     command: ["python3", join(PROGRAMS, "confluent_kafka_oauth.py")],
@@ -48,10 +47,8 @@ const CLIENTS: Record<string, (cache: string) => Program> = {
 };
 
 /** Starts an OIDC server that signs with RS256, and uses the requested scope as the subject. */
-async function startIssuer(cache: string): Promise<string> {
-  const folder = join(cache, OIDC_SERVER);
-  const entry = join(folder, "node_modules/oauth2-mock-server/dist/index.mjs");
-  if (!existsSync(entry)) install("npm", ["install", "--no-save", "--ignore-scripts", "--prefix", folder, OIDC_SERVER]);
+async function startIssuer(): Promise<string> {
+  const entry = npmPackageFile(OIDC_SERVER, "oauth2-mock-server/dist/index.mjs");
   const server = new (await import(entry)).OAuth2Server();
   await server.issuer.keys.generate("RS256");
   server.service.on("beforeTokenSigning", ({ payload }: { payload: { scope: string } }) => {
@@ -186,7 +183,7 @@ await runChecks(async () => {
     prepared.catch(() => {});
     return { name, prepared };
   });
-  const [issuer, proxy, site] = [await startIssuer(cache), new ObservingProxy(), servePage()];
+  const [issuer, proxy, site] = [await startIssuer(), new ObservingProxy(), servePage()];
   if (!proxy.server.listening) await once(proxy.server, "listening");
   const address = `127.0.0.1:${(proxy.server.address() as AddressInfo).port}`;
   const directory = mkdtempSync(join(tmpdir(), "sentinel-tokens-"));

@@ -3,10 +3,11 @@
  * then verifies the resulting files with Kafka's DumpLogSegments.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { withLock } from "../../tools/lock.mjs";
 import { peerAddress, startNodes } from "../clients/broker_process.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
 import { dumpLogSegments, kafkaClassPath, problemInDump } from "./kafka_libraries.mjs";
@@ -43,22 +44,56 @@ export function install(command, args, options = {}) {
 }
 
 /**
+ * Calls `work` to install something in `folder`, unless `file` exists. Suites run concurrently, so this waits for
+ * another suite that is installing in the same folder. An installation that was interrupted is removed and repeated.
+ * @param {string} folder
+ * @param {string} file
+ * @param {() => unknown} work
+ */
+export function installOnce(folder, file, work) {
+  const incomplete = `${folder}.incomplete`;
+  withLock(folder, () => {
+    if (existsSync(file) && !existsSync(incomplete)) return;
+    writeFileSync(incomplete, "");
+    rmSync(folder, { recursive: true, force: true });
+    work();
+    rmSync(incomplete);
+  });
+}
+
+/**
+ * Installs an npm package (`NAME@VERSION`) without running its scripts. Returns the path of `file`, which is relative
+ * to `node_modules`.
+ * @param {string} spec
+ * @param {string} file
+ */
+export function npmPackageFile(spec, file) {
+  const folder = join(cacheDirectory(), spec);
+  const path = join(folder, "node_modules", file);
+  installOnce(folder, path, () => {
+    mkdirSync(folder, { recursive: true });
+    install("npm", ["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", folder, spec]);
+  });
+  return path;
+}
+
+/**
  * Unpacks a program and its libraries from Debian packages into the cache, without modifying the host. `root` is the
  * directory of the unpacked files, and `env` is the environment that the program requires.
  */
 export function debianProgram(cache, name, packages) {
   const root = join(cache, name);
   const find = () => ["usr/bin", "usr/sbin"].map((folder) => join(root, folder, name)).find(existsSync);
-  if (find() === undefined) {
+  installOnce(root, join(root, "usr"), () => {
     mkdirSync(root, { recursive: true });
     try {
       unpackPackages(root, packages);
     } catch (error) {
       if (!(error instanceof CannotRun)) throw error;
-      install("apt-get", ["-qq", "update"]);
+      withLock(join(cache, "apt"), () => install("apt-get", ["-qq", "update"]));
       unpackPackages(root, packages);
     }
-  }
+  });
   const command = find();
   if (command === undefined) throw new CannotRun(`Debian package ${packages[0]} does not contain ${name}`);
   // The multiarch library directories, and the program's private one.

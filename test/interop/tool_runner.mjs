@@ -3,17 +3,14 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ROOT } from "../../tools/paths.mjs";
-import { JAVA_FLAGS } from "./kafka_libraries.mjs";
-import { install } from "./suite.mjs";
+import { compileJava, JAVA_FLAGS } from "./kafka_libraries.mjs";
 
 const PROGRAM = join(ROOT, "test/interop/programs/KafkaTools.java");
 export const TOOLS = "org.apache.kafka.tools";
 
 /** Compiles the runner and returns a class path that includes it and the tools. */
 export function compileToolRunner(cache, classPath) {
-  const classes = join(cache, "classes");
-  install("javac", ["-cp", classPath, "-d", classes, PROGRAM]);
-  return `${classes}:${classPath}`;
+  return compileJava(cache, classPath, PROGRAM);
 }
 
 /** A long-lived JVM that runs tools on request. */

@@ -1,7 +1,7 @@
 /** Runs the commands of `deploy/workers/README.md`, and compares their output with the README's. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import { nodeProgram } from "../../tools/node_program.mjs";
 import { ROOT } from "../../tools/paths.mjs";
 import { equal, until } from "../clients/checks.mjs";
-import { cacheDirectory, install } from "./suite.mjs";
+import { npmPackageFile } from "./suite.mjs";
 
 const FOLDER = join(ROOT, "deploy/workers");
 const WRANGLER = "wrangler@4.173.1";
@@ -46,12 +46,7 @@ export async function runSteps({ steps }: Example, brokerUrl: string, workerUrl:
 
 /** Runs `wrangler dev` for an example. */
 export async function startWrangler(name: string, brokerUrl: string, stateFolder: string) {
-  const folder = join(cacheDirectory(), WRANGLER);
-  const program = join(folder, "node_modules/wrangler/bin/wrangler.js");
-  if (!existsSync(program)) {
-    mkdirSync(folder, { recursive: true });
-    install("npm", ["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", folder, WRANGLER]);
-  }
+  const program = npmPackageFile(WRANGLER, "wrangler/bin/wrangler.js");
   const addresses = ["--ip", "127.0.0.1", "--port", "0", "--inspector-port", "0", "--var", `SENTINEL_URL:${brokerUrl}`];
   const child = spawn(nodeProgram(24), [program, "dev", "--env", name, "--persist-to", stateFolder, ...addresses], {
     cwd: FOLDER,

@@ -1,10 +1,10 @@
 /** Runs Workers in workerd, the Cloudflare Workers runtime. */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { BUN, ROOT } from "../../tools/paths.mjs";
-import { cacheDirectory, CannotRun, install } from "./suite.mjs";
+import { CannotRun, npmPackageFile } from "./suite.mjs";
 
 const WORKERD = "workerd@1.20261211.1";
 /** The examples' own Wrangler configuration, so that a missing flag or variable fails here too. */
@@ -15,12 +15,7 @@ export const WRANGLER_CONFIG: {
 } = JSON.parse(readFileSync(join(ROOT, "deploy/workers/wrangler.jsonc"), "utf8").replace(/^\s*\/\/.*$/gm, ""));
 
 function installWorkerd(): string {
-  const folder = join(cacheDirectory(), WORKERD);
-  const program = join(folder, "node_modules/@cloudflare/workerd-linux-64/bin/workerd");
-  if (!existsSync(program)) {
-    mkdirSync(folder, { recursive: true });
-    install("npm", ["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", folder, WORKERD]);
-  }
+  const program = npmPackageFile(WORKERD, "@cloudflare/workerd-linux-64/bin/workerd");
   if (!existsSync(program)) throw new CannotRun(`${WORKERD} has no binary for this platform`);
   return program;
 }

@@ -1,7 +1,7 @@
 /** A real S3-compatible store: SeaweedFS from conda-forge, running as one local process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -11,7 +11,7 @@ import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
-import { install } from "../interop/suite.mjs";
+import { install, installOnce } from "../interop/suite.mjs";
 
 const PARTS = ["s3", "master", "volume", "filer"];
 const KEYS = { AWS_ACCESS_KEY_ID: "sentinel", AWS_SECRET_ACCESS_KEY: "not-a-secret" };
@@ -21,9 +21,9 @@ export function installSeaweed(cache: string): string {
   const version = "4.18";
   const root = join(cache, `seaweedfs-${version}`);
   const program = join(root, "bin/weed");
-  if (!existsSync(program)) {
+  installOnce(root, program, () => {
     install("micromamba", ["create", "-y", "-p", root, "-c", "conda-forge", `seaweedfs=${version}`]);
-  }
+  });
   return program;
 }
 

@@ -4,8 +4,9 @@
  * it is slow and does not validate sizes.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { installOnce } from "../suite.mjs";
 
 export interface FieldDefinition {
   readonly name: string;
@@ -40,7 +41,7 @@ export interface ApiDefinition {
 /** Returns the definitions of all APIs by API key, extracting them from the client jar in `libraries` into `cache`. */
 export function loadApiDefinitions(libraries: string, cache: string): Map<number, ApiDefinition> {
   const folder = join(cache, "messages");
-  if (!existsSync(folder)) {
+  installOnce(folder, folder, () => {
     const jar = readdirSync(libraries).find((name) => /^kafka-clients-[\d.]+\.jar$/.test(name));
     if (jar === undefined) throw new Error(`no kafka-clients jar in ${libraries}`);
     mkdirSync(folder, { recursive: true });
@@ -48,7 +49,7 @@ export function loadApiDefinitions(libraries: string, cache: string): Map<number
       encoding: "utf8",
     });
     if (run.status !== 0) throw new Error(`unzip: ${run.error?.message ?? run.stderr}`);
-  }
+  });
   const requests = new Map<number, MessageDefinition>();
   const responses = new Map<number, MessageDefinition>();
   for (const file of readdirSync(folder).filter((name) => /(?:Request|Response)\.json$/.test(name))) {
