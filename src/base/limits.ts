@@ -652,7 +652,7 @@ export const LIMITS = {
   scheduleRoundRecords: 1_000,
   /** The size of a round, and of a page of scheduled records. One record may exceed it. */
   scheduleRoundBytes: 1 * MIB,
-  /** Concurrent rounds per partition of `__scheduled`. A topic without a leader occupies one until it times out. */
+  /** Concurrent rounds per partition of `__scheduled`. A round whose target loses its leader occupies one until it times out. */
   scheduleRoundsMax: 32,
   /** Log bytes per read of `__scheduled`: a few milliseconds of work. */
   scheduleReadBytes: 256 * KIB,

@@ -156,7 +156,8 @@ export class BrokerNode {
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, ...this.#queueAccess() });
-    this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup });
+    const routing = { router: { sha256: platform.sha256, partitioner }, leaderOf: this.leaderOfReplica };
+    this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup, ...routing });
     this.push = this.#createPushService();
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {

@@ -7,21 +7,25 @@
  * 2. Append them to the topic, each with a deduplication id, and wait for the fsync.
  * 3. Commit their tombstones.
  *
- * A new leader repeats step 2 for an unfinished round, and the ids prevent duplicates.
+ * A new leader repeats step 2 for an unfinished round, and the ids prevent duplicates. Records for a partition that has no
+ * leader, or that has unfinished records, are held back before step 1. They keep their order and delay no other partition.
  */
 import { KeyedMutex } from "../../base/async.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import type { Epoch, Offset } from "../../base/ids.ts";
+import type { FairShare } from "../../base/fair_share.ts";
+import type { Epoch, NodeId, Offset, PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { encodeBase64 } from "../../bytes/base64.ts";
 import { buildInternalBatch } from "../../cluster/internal_batch.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
+import { DedupRequest, type DedupRouterOptions } from "../../partitions/dedup/dedup_routing.ts";
 import type { DedupService } from "../../partitions/dedup/dedup_service.ts";
 import type { TopicRegistry } from "../../partitions/topic_registry.ts";
-import type { BrokerCounters } from "../../partitions/types.ts";
+import type { BrokerCounters, ProducerRecord } from "../../partitions/types.ts";
 import { type Cancel, type Clock, expiryTimeOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
+import type { RecordInput } from "../../records/record.ts";
 import type { PartitionClient } from "../runtime/partition_client.ts";
 import { ScheduleIndex } from "./schedule_index.ts";
 import { newScheduleKey, SCHEDULE_FORMAT, type ScheduledRecord, type ScheduleRecord } from "./schedule_records.ts";
@@ -29,7 +33,9 @@ import type { PendingPage, RecordToSchedule, ScheduleAck, ScheduleRequest } from
 
 export interface SchedulerOptions {
   readonly topics: TopicRegistry;
-  readonly dedup: Pick<DedupService, "append">;
+  readonly dedup: Pick<DedupService, "append" | "has">;
+  readonly router: DedupRouterOptions;
+  readonly leaderOf: (replica: Replica) => NodeId | null;
   readonly partitionClient: () => Pick<PartitionClient, "produceIdempotent">;
   /** The cluster's clock. */
   readonly clock: Clock;
@@ -42,6 +48,17 @@ export interface SchedulerOptions {
 const PUBLISH_OPTIONS = { acks: "all", flushes: true, owner: "\nscheduler" } as const;
 
 type Due = readonly [Offset, ScheduledRecord];
+
+/** The outcome of step 1. */
+interface Round {
+  readonly epoch: Epoch;
+  /** The contents of the `publishing` record. */
+  readonly offsets: readonly Offset[];
+  /** Those of its records whose partition has a leader. */
+  readonly due: readonly Due[];
+  /** Whether this round has held back records, behind which others may be due. */
+  readonly hasHeld: boolean;
+}
 
 /** The outcome of step 2. A record that is in neither list must be tried again. */
 interface Publication {
@@ -58,8 +75,10 @@ export class SchedulerShard {
   readonly #locks = new KeyedMutex();
   /** The topics that have a round in progress. */
   readonly #running = new Set<string>();
-  /** When each topic whose last round failed may try again, in monotonic time. */
+  /** When each topic whose last round made no progress may try again, in monotonic time. */
   readonly #retryMs = new Map<string, number>();
+  /** The topics whose failure has been logged, until they have no unfinished round. */
+  readonly #failing = new Set<string>();
   #timer: { readonly cancel: Cancel; readonly atMs: number } | null = null;
   #isClosed = false;
 
@@ -106,8 +125,15 @@ export class SchedulerShard {
       const fields = { key, topicId, dueMs, owner, account, dedupId, partition, record };
       return SCHEDULE_FORMAT.encode({ kind: "scheduled", ...fields });
     });
-    const bytes = records.reduce((sum, { value }) => sum + value!.length, 0);
-    const charges = [[index.records, records.length], [index.bytes, bytes]] as const;
+    const ids = fresh.map(({ id }) => id);
+    let charges = this.#chargesOf(records);
+    if (charges.some(([share, amount]) => amount > share.available(account))) {
+      // A retry must not be rejected for the space that its first attempt occupies.
+      const distinct = [...new Set(ids)];
+      const found = await dedup.has(replica.topic, replica.partition, distinct);
+      const known = new Set(distinct.filter((_, at) => found[at]));
+      charges = this.#chargesOf(records.filter((_, at) => !known.has(ids[at]!)));
+    }
     for (const [share, amount] of charges) {
       if (amount <= share.available(account)) continue;
       throw share.error(
@@ -118,7 +144,7 @@ export class SchedulerShard {
     // Concurrent requests must not pass the check together, so the records are charged until the index has them.
     for (const [share, amount] of charges) share.add(account, amount);
     try {
-      const append = { records, ids: fresh.map(({ id }) => id), partitionCount: null };
+      const append = { records, ids, partitionCount: null };
       const { ranges } = await dedup.append(replica.topic, replica.partition, append, { acks: "all", flushes: true });
       // The records are committed, so a failure to index them is not the client's.
       await index.catchUp().catch(() => {});
@@ -128,6 +154,11 @@ export class SchedulerShard {
     } finally {
       for (const [share, amount] of charges) share.release(account, amount);
     }
+  }
+
+  #chargesOf(records: readonly RecordInput[]): (readonly [FairShare, number])[] {
+    const bytes = records.reduce((sum, { value }) => sum + value!.length, 0);
+    return [[this.index.records, records.length], [this.index.bytes, bytes]];
   }
 
   /**
@@ -184,9 +215,10 @@ export class SchedulerShard {
     const [nowMs, monotonicMs] = [expiryTimeOf(clock), clock.monotonicMs()];
     let waitMs = Infinity;
     for (const topicId of this.#retryMs.keys()) if (!this.index.topics.has(topicId)) this.#retryMs.delete(topicId);
+    for (const topicId of this.#failing) if (!this.index.topics.has(topicId)) this.#failing.delete(topicId);
     for (const [topicId, schedule] of this.index.topics) {
       if (this.#running.has(topicId)) continue;
-      const isUrgent = topics.nameOf(topicId) === null || this.index.publishing(topicId).length > 0;
+      const isUrgent = topics.nameOf(topicId) === null || schedule.hasHeld || this.index.publishing(topicId).length > 0;
       const retryInMs = (this.#retryMs.get(topicId) ?? 0) - monotonicMs;
       const dueInMs = Math.max(isUrgent ? 0 : schedule.nextDueMs - nowMs, retryInMs);
       if (dueInMs > 0) waitMs = Math.min(waitMs, dueInMs, LIMITS.scheduleCheckMs);
@@ -204,20 +236,25 @@ export class SchedulerShard {
   async #run(topicId: string): Promise<void> {
     const { clock, topics, onError } = this.#options;
     this.#running.add(topicId);
+    let isWaiting = false;
     try {
       await topics.confirmDeleted([topicId]);
-      await (topics.nameOf(topicId) === null ? this.#drop(topicId) : this.#publishRound(topicId));
-      this.#retryMs.delete(topicId);
+      if (topics.nameOf(topicId) === null) await this.#drop(topicId);
+      else isWaiting = !await this.#publishRound(topicId);
+      if (this.index.publishing(topicId).length === 0) this.#failing.delete(topicId);
     } catch (thrown) {
       const error = asSentinelError(thrown);
-      if (!this.#retryMs.has(topicId) && this.replica.isLeader && !this.#isClosed) {
+      if (!this.#failing.has(topicId) && this.replica.isLeader && !this.#isClosed) {
+        this.#failing.add(topicId);
         const detail = `Cannot publish the scheduled records of ${
           topics.nameOf(topicId) ?? topicId
         } yet: ${error.message}`;
         onError(new SentinelError(error.code, detail, { cause: error }));
       }
-      this.#retryMs.set(topicId, clock.monotonicMs() + LIMITS.scheduleRetryMs);
+      isWaiting = true;
     }
+    if (isWaiting) this.#retryMs.set(topicId, clock.monotonicMs() + LIMITS.scheduleRetryMs);
+    else this.#retryMs.delete(topicId);
     this.#running.delete(topicId);
     // Move the topic to the end, so that topics take turns if more are due than may run.
     const schedule = this.index.topics.get(topicId);
@@ -225,33 +262,76 @@ export class SchedulerShard {
     this.#wake();
   }
 
-  async #publishRound(topicId: string): Promise<void> {
+  /** Returns false if only records for unavailable partitions are left, so that the next round should wait. */
+  async #publishRound(topicId: string): Promise<boolean> {
     const { clock, counters, onError, topics } = this.#options;
-    const { epoch, offsets } = await this.#locks.run(topicId, async () => {
-      const epoch = await this.#catchUp();
-      if (this.index.publishing(topicId).length === 0) {
-        const due = this.#due(topicId, expiryTimeOf(clock));
-        if (due.length > 0) await this.#commit([{ kind: "publishing", topicId, offsets: due }], epoch);
-      }
-      return { epoch, offsets: this.index.publishing(topicId) };
-    });
-    const records = await this.index.read(topicId, offsets);
-    const due = offsets.flatMap((offset): Due[] => records.has(offset) ? [[offset, records.get(offset)!]] : []);
-    if (due.length === 0) return;
+    const { epoch, due, offsets, hasHeld } = await this.#locks.run(topicId, () => this.#beginRound(topicId));
     const outcome: Publication = { published: [], rejected: [], error: null };
-    await this.#publish(topicId, due, outcome);
-    const isComplete = outcome.published.length + outcome.rejected.length === due.length;
-    const finished = tombstonesOf(outcome.published);
-    if (isComplete) finished.push({ kind: "publishing", topicId, offsets: [] });
-    if (finished.length > 0) await this.#commit(finished, epoch);
+    if (due.length > 0) await this.#publish(topicId, due, outcome);
+    const ended = new Set([...outcome.published.map(([offset]) => offset), ...outcome.rejected]);
+    if (ended.size === 0) {
+      if (outcome.error !== null && !hasHeld) throw outcome.error;
+      return hasHeld || (offsets.length === 0 && this.index.topics.get(topicId)?.hasHeld !== true);
+    }
+    const unfinished = offsets.filter((offset) => !ended.has(offset));
+    await this.#commit(
+      [...tombstonesOf(outcome.published), { kind: "publishing", topicId, offsets: unfinished }],
+      epoch,
+    );
     counters.scheduledRecordsPublished += outcome.published.length;
-    if (!isComplete) throw outcome.error;
-    if (outcome.rejected.length === 0) return;
+    if (outcome.rejected.length === 0) return true;
     const laterMs = clock.nowMs() + LIMITS.scheduleRejectedRetryMs;
     for (const offset of outcome.rejected) this.index.topics.get(topicId)?.postpone(offset, laterMs);
     const detail = `Topic ${topics.nameOf(topicId)} rejected ${outcome.rejected.length} scheduled records, such as ` +
       `${outcome.rejected[0]}: ${outcome.error!.message}. They stay pending. Change the topic's config, or cancel them`;
     onError(new SentinelError(outcome.error!.code, detail));
+    return true;
+  }
+
+  /** Step 1. Continues with the unfinished records of earlier rounds, and adds due records for other partitions. */
+  async #beginRound(topicId: string): Promise<Round> {
+    const { clock, topics, leaderOf } = this.#options;
+    const epoch = await this.#catchUp();
+    const unfinished = await this.#readRouted(topicId, this.index.publishing(topicId));
+    const { replicas = [] } = topics.get(topics.nameOf(topicId) ?? "") ?? {};
+    const leaderless = new Set(replicas.filter((each) => leaderOf(each) === null).map(({ partition }) => partition));
+    const blocked = new Set([...leaderless, ...unfinished.map(({ partition }) => partition)]);
+    const schedule = this.index.topics.get(topicId);
+    schedule?.releaseUnless(blocked);
+    let bytes = 0;
+    for (const { due: [offset] } of unfinished) bytes += schedule?.get(offset)?.bytes ?? 0;
+    const canAdd = unfinished.length <= LIMITS.scheduleRoundRecords && bytes <= 2 * LIMITS.scheduleRoundBytes;
+    const candidates = await this.#readRouted(topicId, canAdd ? this.#due(topicId, expiryTimeOf(clock)) : []);
+    const added = candidates.filter(({ partition }) => !blocked.has(partition));
+    for (const { due, partition } of candidates) if (blocked.has(partition)) schedule?.hold(due[0], partition);
+    const all = [...unfinished, ...added];
+    const offsets = all.map(({ due }) => due[0]);
+    if (added.length > 0) await this.#commit([{ kind: "publishing", topicId, offsets }], epoch);
+    // An append to a partition without a leader would delay the others until it times out.
+    const due = all.filter(({ partition }) => !leaderless.has(partition)).map(({ due }) => due);
+    return { epoch, offsets, due, hasHeld: added.length < candidates.length };
+  }
+
+  /** Reads pending records in the given order, each with the partition that step 2 will append it to. */
+  async #readRouted(topicId: string, offsets: readonly Offset[]): Promise<{ due: Due; partition: PartitionId }[]> {
+    const { topics, router } = this.#options;
+    const records = await this.index.read(topicId, offsets);
+    const topic = topics.get(topics.nameOf(topicId) ?? "");
+    if (topic === undefined) throw new SentinelError("unknown_topic", "The topic was deleted");
+    const due = offsets.flatMap((offset): Due[] => records.has(offset) ? [[offset, records.get(offset)!]] : []);
+    const request = new DedupRequest(router, null, this.#producerRecords(due), PUBLISH_OPTIONS);
+    return request.groups.map((group, at) => ({
+      due: due[at]!,
+      partition: request.route(group, topic.entry.partitions).partitions[0]!,
+    }));
+  }
+
+  #producerRecords(due: readonly Due[]): ProducerRecord[] {
+    return due.map(([, { key, record, partition }]) => ({
+      record,
+      dedupId: encodeBase64(key),
+      ...(partition !== null && { partition }),
+    }));
   }
 
   /** Step 2. If the topic rejects some of the records, bisects to publish the others. */
@@ -259,11 +339,7 @@ export class SchedulerShard {
     const { topics, partitionClient } = this.#options;
     const name = topics.nameOf(topicId);
     if (name === null) throw new SentinelError("unknown_topic", "The topic was deleted");
-    const records = due.map(([, { key, record, partition }]) => ({
-      record,
-      dedupId: encodeBase64(key),
-      ...(partition !== null && { partition }),
-    }));
+    const records = this.#producerRecords(due);
     const onFailure = async (failed: readonly Due[], thrown: unknown): Promise<void> => {
       outcome.error = asSentinelError(thrown);
       if (outcome.error.code !== "too_large" && outcome.error.code !== "invalid_record") return;
@@ -284,6 +360,7 @@ export class SchedulerShard {
   /** Removes one round of the records of a deleted topic. */
   async #drop(topicId: string): Promise<void> {
     const epoch = await this.#catchUp();
+    this.index.topics.get(topicId)?.releaseUnless(new Set());
     const records = await this.index.read(topicId, this.#due(topicId, Infinity));
     await this.#commit([...tombstonesOf([...records]), { kind: "publishing", topicId, offsets: [] }], epoch);
   }

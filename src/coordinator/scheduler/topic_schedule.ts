@@ -1,4 +1,4 @@
-import type { Offset, TimestampMs } from "../../base/ids.ts";
+import type { Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
 
 /** Below this many removed entries, rebuilding the arrays would free too little. */
 const REBUILD_REMOVED_MIN = 1_024;
@@ -18,6 +18,10 @@ export class TopicSchedule<Account extends object> {
   #heap: number[] = [];
   /** New due times, which take effect when their entry reaches the top of the heap. */
   readonly #postponed = new Map<Offset, TimestampMs>();
+  /** The entries that `hold` hides, the partitions that they wait for, and those of them that have left the heap. */
+  readonly #held = new Set<Offset>();
+  readonly #heldFor = new Set<PartitionId>();
+  #outsideHeap: Offset[] = [];
   size = 0;
 
   /** `offset` must be above all earlier ones. */
@@ -41,12 +45,32 @@ export class TopicSchedule<Account extends object> {
   remove(offset: Offset): void {
     this.#accounts[this.#lowerBound(offset)] = null;
     this.#postponed.delete(offset);
+    this.#held.delete(offset);
     this.size -= 1;
     if (this.#offsets.length - this.size >= Math.max(REBUILD_REMOVED_MIN, this.size)) this.#rebuild();
   }
 
   postpone(offset: Offset, dueMs: TimestampMs): void {
     if (this.get(offset) !== null) this.#postponed.set(offset, dueMs);
+  }
+
+  /** Hides a record from `due` and `nextDueMs` until `releaseUnless`. It keeps its due time, and so its order. */
+  hold(offset: Offset, partition: PartitionId): void {
+    if (this.get(offset) === null) return;
+    this.#held.add(offset);
+    this.#heldFor.add(partition);
+  }
+
+  get hasHeld(): boolean {
+    return this.#held.size > 0;
+  }
+
+  /** Releases all held records, unless every partition that they wait for is still blocked. */
+  releaseUnless(blocked: ReadonlySet<PartitionId>): void {
+    if ([...this.#heldFor].every((partition) => blocked.has(partition))) return;
+    this.#held.clear();
+    this.#heldFor.clear();
+    for (const offset of this.#outsideHeap.splice(0)) this.#push(this.#lowerBound(offset));
   }
 
   /** The earliest due time, or Infinity. */
@@ -93,17 +117,20 @@ export class TopicSchedule<Account extends object> {
     this.#bytes = this.#bytes.filter(isPending);
     this.#accounts = accounts.filter(isPending);
     this.#heap = [];
+    this.#outsideHeap = [];
     for (let at = 0; at < this.size; at++) this.#push(at);
   }
 
   #top(): number | undefined {
     while (this.#heap.length > 0) {
       const top = this.#heap[0]!;
-      const laterMs = this.#postponed.get(this.#offsets[top]!);
-      if (this.#accounts[top] !== null && laterMs === undefined) return top;
+      const offset = this.#offsets[top]!;
+      const [laterMs, isHeld] = [this.#postponed.get(offset), this.#held.has(offset)];
+      if (this.#accounts[top] !== null && laterMs === undefined && !isHeld) return top;
       this.#pop();
-      if (laterMs === undefined) continue;
-      this.#postponed.delete(this.#offsets[top]!);
+      if (isHeld) this.#outsideHeap.push(offset);
+      if (isHeld || laterMs === undefined) continue;
+      this.#postponed.delete(offset);
       this.#dueMs[top] = laterMs;
       this.#push(top);
     }

@@ -6,6 +6,8 @@ import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { partitionOfKey } from "../../../src/coordinator/runtime/coordinator_runtime.ts";
 import { SCHEDULED_TOPIC } from "../../../src/metadata/internal_topics.ts";
 import type { ProducerRecord } from "../../../src/partitions/types.ts";
+import { readRecords } from "../../../src/records/read_records.ts";
+import type { StoredRecord } from "../../../src/records/record.ts";
 import { aclAuthorizer } from "../../../src/security/authorizer.ts";
 import { type OperatedNode, OperatorFixture } from "../../cluster/operator_fixture.ts";
 import { overrideLimits } from "../../override_limits.ts";
@@ -210,3 +212,64 @@ test("a request with delayed records counts against its principal's shares of to
   for (const topic of ["first", "second"]) await world.done(produce(topic));
   await rejects(world.done(produce("third")), { message: /alice has 2 topics/ });
 });
+
+test("a retry of a scheduled request succeeds at the limit on scheduled records", async () => {
+  using _limits = overrideLimits({ scheduledRecordsMax: 4 });
+  const { node, schedule } = await startStandalone();
+  const alice = userOf(node, "alice", "write");
+  const records = [delayed("a", DAY_MS), delayed("b", 60_000, { dedupId: "b" })];
+  const first = await schedule(alice, records, "key");
+  deepEqual(await schedule(alice, records, "key"), first.map((ack) => ({ ...ack, isDuplicate: true })));
+  await rejects(schedule(alice, [...records, delayed("c", 1)], "key"), { code: "overloaded", message: /needs 1 more/ });
+});
+
+test("a node rejects delayed records until it knows of a majority of clocks that agree", async () => {
+  const { world, schedule, pending } = driverOf(new OperatorFixture());
+  const nodes = await world.bootstrap("n1,n2,n3");
+  await world.done(nodes[1].broker.routed.createTopic("jobs"));
+  world.crash(nodes[3]);
+  // The restart discards the last clock report of node 3.
+  const node = await world.serve("n1", "n1,n2,n3", await world.stop(nodes[1]));
+  node.clock.wallOffsetMs = -DAY_MS;
+  await world.pass(5_000);
+  await rejects(schedule(node.broker.routed, [delayed("a", 60_000)]), { code: "not_ready", message: /clocks agree/ });
+  await world.serve("n3", "n1,n2,n3", nodes[3].disk.crash("kill"));
+  await world.pass(5_000);
+  const [stored] = await schedule(node.broker.routed, [delayed("a", 60_000)]);
+  ok(Math.abs(stored!.dueMs - nodes[2].clock.nowMs() - 60_000) < 5_000, "the due time follows the majority");
+  equal(await pending(node.broker.routed), 1);
+});
+
+for (const [define, when, outageMs] of [[test, "before", 10_000], [deepTest, "just as", 0]] as const) {
+  define(
+    `a partition that loses its leader ${when} its records are due delays no others, and keeps their order`,
+    async () => {
+      using _limits = overrideLimits({ scheduleRoundRecords: 2 });
+      const { world, schedule, pending } = driverOf(new OperatorFixture());
+      const nodes = await world.bootstrap("n1,n2,n3");
+      const api = nodes[1].broker.routed;
+      await world.done(api.createTopic("jobs", { partitions: 3, replicas: 1 }));
+      const { partitions } = nodes[1].broker.describeTopic("jobs")!;
+      const [up, down] = [1, 3].map((id) => partitions.findIndex(({ replicas }) => replicas[0] === id));
+      const valuesOf = async (partition: number): Promise<string> => {
+        const request = { partitions: [{ topic: "jobs", partition, offset: 0, maxBytes: 9_000 }], maxBytes: 9_000 };
+        const [fetched] = await world.done(api.fetch({ ...request, minBytes: 0, waitMs: 0 }).result);
+        const records = fetched!.batches.flatMap((batch) =>
+          batch.isControl ? [] : readRecords(batch) as StoredRecord[]
+        );
+        return records.map(({ value }) => new TextDecoder().decode(value!)).join("");
+      };
+      const to = (partition: number, values: string, delayMs: number) =>
+        [...values].map((value, at) => delayed(value, delayMs - at, { partition }));
+      const records = [...to(down!, "edcba", 20_000), ...to(up!, "zyx", 21_000), ...to(down!, "f", 22_000)];
+      const [first] = await schedule(api, records);
+      await world.pass(first!.dueMs - nodes[1].clock.nowMs() - 100 - outageMs);
+      const disk = world.crash(nodes[3]);
+      await world.pass(outageMs + (outageMs > 0 ? 3_000 : 40_000));
+      deepEqual([await valuesOf(up!), await pending(api)], ["xyz", 6]);
+      await world.serve("n3", "n1,n2,n3", disk);
+      await world.pass(5_000);
+      deepEqual([await valuesOf(down!), await pending(api)], ["abcdef", 0]);
+    },
+  );
+}
