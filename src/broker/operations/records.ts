@@ -76,17 +76,7 @@ export const RECORD_OPERATIONS = {
    * Records without a key or partition are routed by their id. Fails with `idempotency_mismatch` if `key` was used for
    * different records, with `invalid_parameter` for acks `none`, and with `not_ready` during a rolling upgrade.
    */
-  produceIdempotent: operation({
-    handle: produceIdempotent,
-    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
-    route: "local",
-    quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
-    withOwner: ([topic, key, records, options], chargedTo) => [topic, key, records, { ...options, chargedTo }],
-    intercept: (caller, [topic, key, records, options], next) => {
-      const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
-      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]), caller.owner);
-    },
-  }),
+  produceIdempotent: idempotentProduceOperation(produceIdempotent),
 
   /**
    * Appends a Kafka record batch and takes ownership of its bytes. If `partition` is null, one is chosen round-robin.
@@ -325,6 +315,30 @@ export function authorizeProduce(caller: Caller, topic: string, node: BrokerNode
 export function bytesOf(records: readonly Pick<ProducerRecord, "record">[]): number {
   return sum(records.map(({ record }) => recordBytes(record, 0, 0)));
 }
+
+/** Declares a produce operation whose ids belong to the calling principal. */
+export function idempotentProduceOperation<Options extends Pick<IdempotentOptions, "owner" | "chargedTo">, Result>(
+  handle: (node: BrokerNode, ...args: IdempotentArguments<Options>) => Promise<Result>,
+) {
+  return operation<IdempotentArguments<Options>, Promise<Result>>({
+    handle,
+    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
+    route: "local",
+    quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
+    withOwner: ([topic, key, records, options], chargedTo) => [topic, key, records, { ...options, chargedTo }],
+    intercept: (caller, [topic, key, records, options], next) => {
+      const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
+      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]), caller.owner);
+    },
+  });
+}
+
+type IdempotentArguments<Options> = [
+  topic: string,
+  key: string | null,
+  records: readonly ProducerRecord[],
+  options: Options,
+];
 
 function produceRecords(
   node: BrokerNode,

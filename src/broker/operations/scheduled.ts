@@ -15,7 +15,7 @@ import { ownerOf } from "../../security/authorizer.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import { produceDeduplicated } from "./deduplication.ts";
 import { internalOperation, onCluster, onTopic, operation, property } from "./operation.ts";
-import { authorizeProduce, bytesOf } from "./records.ts";
+import { bytesOf, idempotentProduceOperation } from "./records.ts";
 
 export type ScheduleOptions = Pick<IdempotentOptions, "acks" | "owner" | "chargedTo" | "isRetryKey">;
 
@@ -32,17 +32,7 @@ export const SCHEDULED_OPERATIONS = {
    * size and quota are checked now and not again. Such a record is deduplicated against other scheduled records of its
    * topic. With `key`, a retry must have the same content at the same position, or it is stored again.
    */
-  produce: operation({
-    handle: produce,
-    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
-    route: "local",
-    quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
-    withOwner: ([topic, key, records, options], chargedTo) => [topic, key, records, { ...options, chargedTo }],
-    intercept: (caller, [topic, key, records, options], next) => {
-      const owned = { ...options, owner: ownerOf(caller.authorizer.principal) };
-      return caller.pendingRecords.hold(records, () => next([topic, key, records, owned]), caller.owner);
-    },
-  }),
+  produce: idempotentProduceOperation(produce),
 
   /** Lists a topic's pending records from the id `from` on. */
   list: operation({
