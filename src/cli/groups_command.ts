@@ -218,7 +218,7 @@ async function describe({ output }: CommandContext, client: NativeClient, group:
 }
 
 function writeQueue(output: CommandContext["output"], queue: NonNullable<DescribeQueueReply["queue"]>): void {
-  const { settings, owner, paused, problem, topics } = queue;
+  const { settings, push, owner, paused, problem, topics } = queue;
   const facts = settings === null ? ["no settings"] : [
     `ordering ${settings.ordering}`,
     `visibility timeout ${settings.visibilityTimeoutMs} ms`,
@@ -228,6 +228,13 @@ function writeQueue(output: CommandContext["output"], queue: NonNullable<Describ
   output.line(
     `Queue (${[...paused ? ["paused"] : [], ...facts, ...owner === null ? [] : [`owner ${owner}`]].join(", ")})`,
   );
+  if (push !== undefined) {
+    const { url, batchSize, concurrency, ratePerSecond, timeoutMs } = push;
+    const rate = ratePerSecond === null ? "no rate limit" : `${ratePerSecond} requests/s`;
+    output.line(
+      `Push to ${url} (batch size ${batchSize}, concurrency ${concurrency}, ${rate}, timeout ${timeoutMs} ms)`,
+    );
+  }
   const rows = topics.map(({ topic, ready, inFlight, delayed, dead, expired, oldestReadyMs }) => [
     topic,
     ...[ready, inFlight, delayed, dead, expired].map(String),

@@ -107,6 +107,12 @@ test("groups describes, pauses, redrives and purges a queue", async () => {
   assert.equal((await run("groups", "redrive", "g")).out, "✓ Redrove 1 dead letter of t\n");
   await failOne();
   assert.equal((await run("groups", "purge", "g")).out, "✓ Purged 1 dead letter of t\n");
+  const push = { url: "http://127.0.0.1:1/jobs", secrets: [`whsec_${btoa("x".repeat(32))}`], ratePerSecond: 0.5 };
+  await call("PUT", "", { topics: ["t"], push });
+  assert.match(
+    (await run("groups", "describe", "g")).out,
+    /^Push to http:\/\/127.0.0.1:1\/jobs \(batch size 1, concurrency 10, 0.5 requests\/s, timeout 30000 ms\)$/m,
+  );
   assert.match((await run("groups", "redrive", "typo")).errors, /Group typo does not exist/);
 });
 

@@ -173,7 +173,10 @@ export async function handleDescribeQueue(context: HandlerContext, payload: Uint
       visibilityTimeoutMs: settings.visibilityTimeoutMs,
       maxAttempts: settings.maxAttempts,
     };
-  return { queue: { settings: shown, owner, paused, problem, topics } } satisfies DescribeQueueReply;
+  const queue = { settings: shown, owner, paused, problem, topics };
+  if (settings?.push === undefined) return { queue } satisfies DescribeQueueReply;
+  const { secrets: _, ...push } = settings.push;
+  return { queue: { ...queue, push } } satisfies DescribeQueueReply;
 }
 
 export async function handlePauseQueue(context: HandlerContext, payload: Uint8Array): Promise<Payload> {

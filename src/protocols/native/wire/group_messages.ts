@@ -157,6 +157,14 @@ export const describeQueueReply = z.lazy(() =>
     queue: z.object({
       /** Null if the group has no settings. */
       settings: z.object({ ordering: text, visibilityTimeoutMs: count, maxAttempts: count.nullable() }).nullable(),
+      /** Absent without push delivery. `url` has no path unless the caller may change the settings. */
+      push: z.object({
+        url: text,
+        batchSize: count,
+        concurrency: count,
+        ratePerSecond: z.number().nullable(),
+        timeoutMs: count,
+      }).optional(),
       owner: text.nullable(),
       paused: z.boolean(),
       problem: text.nullable(),
