@@ -2,6 +2,7 @@
 import type { Offset } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { GroupLag } from "../groups_api.ts";
+import { groupError } from "../types.ts";
 import { countDeadLetters } from "./dead_letter_count.ts";
 import { deadLetterTopic } from "./dead_letters.ts";
 import type { GroupLeases } from "./group_leases.ts";
@@ -36,6 +37,8 @@ export async function readStatus(queue: QueueHandle): Promise<QueueStatus | null
       // The depth is still useful if the coordinator cannot write. The next write includes the change.
     }).catch(() => {});
   }
+  // An unloaded coordinator has no groups, which must not be reported as a queue that no worker has polled.
+  if (queue.machine.isUnloaded) throw groupError("not_coordinator", groupId);
   const { group } = queue;
   if (group?.isQueue !== true) return null;
   const { leases } = group;

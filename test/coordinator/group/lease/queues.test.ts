@@ -3,7 +3,9 @@ import { deepEqual, equal, match, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
 import type { Settings } from "../../../../src/base/settings.ts";
+import type { QueueHandle } from "../../../../src/coordinator/group/lease/queue_context.ts";
 import { QUEUE_DEFAULTS } from "../../../../src/coordinator/group/lease/queue_settings.ts";
+import { readStatus } from "../../../../src/coordinator/group/lease/queue_status.ts";
 import { queueFamilies } from "../../../../src/metrics/queue_metrics.ts";
 import { allowAll } from "../../../../src/security/authorizer.ts";
 import { openBroker } from "../../../broker/broker_fixture.ts";
@@ -268,6 +270,13 @@ test("long polls wait for a missing topic and for a resume, and each gets one of
   await broker.groups.queues.setPaused("g", false);
   const leases = (await Promise.all(polls)).flat();
   deepEqual(jobsOf(...leases).sort(), jobs(3));
+});
+
+test("the status of a queue fails if its coordinator is unloaded while the depth is measured", async () => {
+  const machine = { isUnloaded: false };
+  const targets = async () => (machine.isUnloaded = true, []);
+  const queue = { groupId: "g", machine, replicas: () => [], targets } as unknown as QueueHandle;
+  await rejects(readStatus(queue), { code: "not_coordinator" });
 });
 
 test("one owner cannot take all of a node's queue settings", async () => {
