@@ -16,8 +16,10 @@ export class SendWindow {
   readonly #intervalMs: number;
   #nextByRateMs = -Infinity;
   #suspendedUntilMs = -Infinity;
+  #retriesSuspendedUntilMs = -Infinity;
   #failures = 0;
   #probeMs: number = PUSH_LIMITS.probeMsMin;
+  #retryProbeMs: number = PUSH_LIMITS.probeMsMin;
 
   constructor({ concurrency, ratePerSecond }: SendLimits) {
     this.#concurrency = concurrency;
@@ -32,6 +34,11 @@ export class SendWindow {
   /** No request may start before this time. */
   get opensMs(): number {
     return Math.max(this.#nextByRateMs, this.#suspendedUntilMs);
+  }
+
+  /** While probing, jobs that have failed before must also wait for this time. */
+  get opensForRetriesMs(): number {
+    return this.#retriesSuspendedUntilMs;
   }
 
   /** How many more requests may start while `busy` are in flight. */
@@ -49,11 +56,18 @@ export class SendWindow {
   onOutcome(outcome: PushOutcome, request: { isProbe: boolean; attempt: number }, nowMs: number): void {
     if (outcome.health === "up") {
       this.#failures = 0;
-      this.#probeMs = PUSH_LIMITS.probeMsMin;
+      this.#probeMs = this.#retryProbeMs = PUSH_LIMITS.probeMsMin;
+      this.#retriesSuspendedUntilMs = -Infinity;
       return;
     }
     // A job that fails again says little about the endpoint.
     if (outcome.health === "down" || request.attempt === 1) this.#failures += 1;
+    if (request.attempt > 1 && outcome.jobs.some(({ kind }) => kind === "nack")) {
+      // These jobs may be at fault, so their failure delays only other retries, and never a new job.
+      if (request.isProbe) this.#retryProbeMs = Math.min(2 * this.#retryProbeMs, PUSH_LIMITS.probeMsMax);
+      if (this.isProbing) this.#retriesSuspendedUntilMs = nowMs + this.#retryProbeMs;
+      return;
+    }
     if (request.isProbe) this.#probeMs = Math.min(2 * this.#probeMs, PUSH_LIMITS.probeMsMax);
     const pauseMs = outcome.suspendMs ?? (this.isProbing ? this.#probeMs : 0);
     this.#suspendedUntilMs = Math.max(this.#suspendedUntilMs, nowMs + pauseMs);

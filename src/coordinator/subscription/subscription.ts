@@ -55,11 +55,14 @@ export class Subscription {
   readonly ended: Promise<void>;
   readonly #options: SubscriptionOptions;
   readonly #window: SendWindow;
+  /** The requests that await their response, and those whose result is not stored yet. */
   #inFlight = 0;
+  #unsettled = 0;
   #isStopped = false;
   #isAborted = false;
   #poll: PendingLeases | null = null;
   #wake: (() => void) | null = null;
+  #isWakeScheduled = false;
 
   constructor(options: SubscriptionOptions) {
     this.#options = options;
@@ -99,7 +102,7 @@ export class Subscription {
         await this.#sleep(PUSH_LIMITS.retryMs);
       }
     }
-    while (this.#inFlight > 0) await new Promise<void>((resolve) => this.#wake = resolve);
+    while (this.#unsettled > 0) await new Promise<void>((resolve) => this.#wake = resolve);
   }
 
   async #step(): Promise<void> {
@@ -111,14 +114,18 @@ export class Subscription {
       return await this.#sleep(closedMs > 0 ? Math.ceil(closedMs) : PUSH_LIMITS.recheckMs);
     }
     // A job that has failed before may fail even though the endpoint works, so a probe prefers one that has not.
-    let leases = this.#window.isProbing ? await this.#acquire(leasesMax, { waitMs: 0, isFirstAttemptOnly: true }) : [];
+    const waitMs = Math.max(0, Math.ceil(this.#window.opensForRetriesMs - clock.monotonicMs()));
+    let leases = this.#window.isProbing ? await this.#acquire(leasesMax, { waitMs, isFirstAttemptOnly: true }) : [];
+    if (leases.length === 0 && waitMs > 0) return;
     if (leases.length === 0 && !this.#isStopped) {
       leases = await this.#acquire(leasesMax, { waitMs: PUSH_LIMITS.pollMs });
     }
     const unsent: LeaseChange[] = [];
     for (const lease of leases) {
       // The window may have closed during the poll.
-      if (!this.#isStopped && this.#room(others) > 0 && queue.mayDeliver(lease)) void this.#deliver(lease);
+      const isOpen = this.#room(others) > 0 &&
+        (lease.attempt === 1 || clock.monotonicMs() >= this.#window.opensForRetriesMs);
+      if (!this.#isStopped && isOpen && queue.mayDeliver(lease)) void this.#deliver(lease);
       else unsent.push({ kind: "release", claim: parseLeaseToken(lease.token) });
     }
     if (unsent.length > 0) await queue.change(unsent);
@@ -152,32 +159,46 @@ export class Subscription {
 
   /** Never rejects. */
   async #deliver(lease: AcquiredLease): Promise<void> {
-    const { queue, shares, clock } = this.#options;
-    const bytes = lease.records.reduce((sum, record) => sum + contentBytes(record), 0);
-    const charge = (sign: 1 | -1): void => {
-      this.#inFlight += sign;
-      shares.requests.add(queue.owner, sign);
-      shares.bytes.add(queue.owner, sign * bytes);
-    };
+    const { queue, clock } = this.#options;
     const request = { isProbe: this.#window.isProbing, attempt: lease.attempt };
-    charge(1);
+    this.#unsettled += 1;
     this.#window.onSent(clock.monotonicMs());
     try {
-      const outcome = await this.#post(lease);
+      const outcome = await this.#postCharged(lease);
       if (this.#isAborted) return;
       this.#window.onOutcome(outcome, request, clock.monotonicMs());
       if (outcome.health !== "failing" || this.#window.isProbing) this.#report(outcome.problem);
       // The response of an endpoint that has been replaced must not pause its successor.
       const pausing = outcome.isGone && !this.#isStopped ? queue.pause() : null;
-      await Promise.all([pausing, queue.change(changesOf(lease, outcome.jobs))]);
+      const stored = queue.change(changesOf(lease, outcome.jobs));
+      // The slot is free once the change is applied, because the next grant is written after it or with it.
+      this.#wakeSoon();
+      await Promise.all([pausing, stored]);
     } catch (thrown) {
       // The lease expires, and its jobs are delivered again.
       const error = asSentinelError(thrown);
       if (error.code === "internal") this.#options.onError(error);
       this.#report(error.message);
     } finally {
-      charge(-1);
+      this.#unsettled -= 1;
       this.#wake?.();
+    }
+  }
+
+  /** Occupies a slot and the node's shares until the response has arrived. */
+  async #postCharged(lease: AcquiredLease): Promise<PushOutcome> {
+    const { queue, shares } = this.#options;
+    const bytes = lease.records.reduce((sum, record) => sum + contentBytes(record), 0);
+    const charge = (sign: 1 | -1): void => {
+      this.#inFlight += sign;
+      shares.requests.add(queue.owner, sign);
+      shares.bytes.add(queue.owner, sign * bytes);
+    };
+    charge(1);
+    try {
+      return await this.#post(lease);
+    } finally {
+      charge(-1);
     }
   }
 
@@ -193,6 +214,16 @@ export class Subscription {
     const { headers, body } = pushRequestOf(delivery, keys, clock.nowMs());
     const result = await client.post(headers, body, settings.timeoutMs);
     return outcomeOf(result, jobs.map(({ id }) => id), clock.nowMs());
+  }
+
+  /** Responses that arrive together then share one poll. */
+  #wakeSoon(): void {
+    if (this.#isWakeScheduled) return;
+    this.#isWakeScheduled = true;
+    this.#options.clock.after(0, () => {
+      this.#isWakeScheduled = false;
+      this.#wake?.();
+    });
   }
 
   #report(problem: string | null): void {

@@ -112,6 +112,23 @@ test("push keeps its concurrency limit across a crash, and finishes its requests
   deepEqual([world.deliveries.toSorted(), ready, inFlight], [["a@1", "a@2", "b@1", "b@2"], 1, 0]);
 });
 
+test("push acquires the next job while the result of the previous one is being stored", async () => {
+  const world = await PushFixture.standalone();
+  const { promise: isSynced, resolve } = Promise.withResolvers<void>();
+  world.endpoint.respond = () => {
+    world.node.disk.before = ({ operation }) => operation === "sync" ? isSynced : undefined;
+    return httpResponse(204);
+  };
+  await world.configure({ concurrency: 1 });
+  await world.enqueue("a", "b");
+  await world.pass(100);
+  const group = await world.done(world.api.groups.describe("workers"));
+  ok(typeof group === "object");
+  deepEqual([world.deliveries, group!.leases.map(({ first }) => first)], [["a@1"], [1]]);
+  resolve();
+  await world.drained();
+});
+
 test("push stops when its settings are replaced or its group is deleted", async () => {
   const world = await PushFixture.standalone();
   await world.configure();
@@ -211,6 +228,18 @@ test("push probes with a new job, so that the retries of ten bad jobs do not del
   await world.pass(15_000);
   await world.enqueue("good");
   await world.pass(30_000);
+  ok(world.deliveries.includes("good@1"), world.deliveries.join());
+});
+
+test("push sends a new job at once, although the retries of poison jobs have opened the circuit breaker", async () => {
+  const world = await PushFixture.standalone();
+  world.endpoint.respond = (request) => httpResponse(jobsOf(request)[0]!.value === "good" ? 204 : 500);
+  await world.configure({}, { maxAttempts: 100, backoff: { initialMs: 10, maxMs: 10 } });
+  await world.enqueue("bad", "worse");
+  await world.pass(70_000);
+  ok(world.deliveries.length < 20, `${world.deliveries.length} requests`);
+  await world.enqueue("good");
+  await world.pass(100);
   ok(world.deliveries.includes("good@1"), world.deliveries.join());
 });
 
