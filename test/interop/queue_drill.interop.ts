@@ -1,7 +1,7 @@
 /**
  * Runs a job queue on three nodes, which are killed and restarted in turn. Two groups with `key` ordering each process
  * every job: one through `work`, the other through a push endpoint in workerd. Selected by name, the drill runs 100,000
- * jobs with a kill every 10 s.
+ * jobs with a kill every 10 s, or after every 5,000 finished jobs if the machine is slower than that.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type Client, createClient } from "../../adapters/web/client.ts";
@@ -15,18 +15,29 @@ import { DRILL_SECRET, type DrillEvent, type DrillJob, runDrillJob } from "./pro
 import { startWorkerd } from "./workerd.ts";
 
 const [JOBS, KILLS, KILL_EVERY_MS] = IS_NAMED ? [100_000, 12, 10_000] : [1_500, 3, 1_500];
+/** A restart costs seconds of CPU. On a busy machine, kills by the clock alone would leave none for the jobs. */
+const KILL_AFTER_JOBS = 5_000;
 const KEYS = JOBS / 25;
-const CALL_JOBS = 50;
+const CALL_JOBS = IS_NAMED ? 250 : 50;
 const DELAY_MS = 2_000;
+const PROGRESS_EVERY_MS = 2_500;
 const TOPIC = "jobs";
+const GROUPS = ["polled", "pushed"];
 const SETTINGS = { ordering: "key", maxAttempts: 5, backoff: { initialMs: 20, maxMs: 100 } } as const;
 const SPECIAL_KINDS = ["delayed", "delayed", "delayed", "slow", "flaky", "poisoned"] as const;
+
+interface Progress {
+  enqueued: number;
+  /** An estimate of the jobs that both groups have finished. */
+  finished: number;
+  isDone: boolean;
+}
 
 /** The modulus is prime, so that every key gets jobs of several kinds. */
 const kindOf = (number: number): DrillJob["kind"] => SPECIAL_KINDS[number % 101] ?? "plain";
 const numbersTo = (count: number): number[] => Array.from({ length: count }, (_, number) => number);
 
-async function enqueueAll(client: Client): Promise<void> {
+async function enqueueAll(client: Client, progress: Progress): Promise<void> {
   const startMs = performance.now();
   for (let first = 0; first < JOBS; first += CALL_JOBS) {
     await pause(Math.max(0, startMs + KILLS * KILL_EVERY_MS * first / JOBS - performance.now()));
@@ -39,13 +50,15 @@ async function enqueueAll(client: Client): Promise<void> {
         return client.queue(TOPIC).enqueue(job, { key: `key-${number % KEYS}`, ...delay });
       }),
     );
+    progress.enqueued += CALL_JOBS;
   }
 }
 
-/** Kills the nodes in turn, at least `KILLS` times and until `isDone`. Returns the number of kills. */
-async function killInTurn({ nodes }: ClusterProcesses, isDone: () => boolean): Promise<number> {
+/** Kills the nodes in turn, at least `KILLS` times and until the drill is done. Returns the number of kills. */
+async function killInTurn({ nodes }: ClusterProcesses, progress: Progress): Promise<number> {
   let kills = 0;
-  for (; kills < KILLS || IS_NAMED && !isDone(); kills++) {
+  for (; kills < KILLS || IS_NAMED && !progress.isDone; kills++) {
+    const { finished } = progress;
     const period = pause(KILL_EVERY_MS);
     const node = nodes[kills % nodes.length]!;
     await pause(KILL_EVERY_MS / 4);
@@ -53,6 +66,7 @@ async function killInTurn({ nodes }: ClusterProcesses, isDone: () => boolean): P
     await pause(KILL_EVERY_MS / 4);
     await node.start(["--http-port", new URL(node.process.http).port]);
     await period;
+    while (IS_NAMED && !progress.isDone && progress.finished < finished + KILL_AFTER_JOBS) await pause(100);
   }
   return kills;
 }
@@ -63,12 +77,29 @@ async function readJobs(client: Client, topic: string): Promise<number[]> {
   return numbers;
 }
 
+/** Updates and prints the progress until the drill is done. */
+async function watchProgress(client: Client, progress: Progress): Promise<void> {
+  while (await pause(PROGRESS_EVERY_MS), !progress.isDone) {
+    const { enqueued } = progress;
+    const depths = await Promise.all(GROUPS.map((group) => client.queue(TOPIC, { group }).depth()));
+    // The depth omits the partitions that have no leader.
+    if (depths.every(({ problem }) => problem === null)) {
+      progress.finished = enqueued - Math.max(...depths.map((each) => each.ready + each.inFlight + each.delayed));
+    }
+    const states = depths.map(({ ready, inFlight, delayed, dead, problem }, at) =>
+      `${GROUPS[at]}: ${ready} ready, ${inFlight} in flight, ${delayed} delayed, ${dead} dead` +
+      (problem === null ? "" : ` (${problem})`)
+    );
+    console.log(`        ${(performance.now() / 1_000).toFixed(0)} s: ${enqueued} enqueued; ${states.join("; ")}`);
+  }
+}
+
 /** Waits until the broker has stored every job, and both groups have finished them. */
 async function untilDrained(client: Client): Promise<void> {
   let state = "";
   const isDrained = async (): Promise<boolean> => {
     await pause(500);
-    for (const group of ["polled", "pushed"]) {
+    for (const group of GROUPS) {
       const depth = await client.queue(TOPIC, { group }).depth();
       state = `${group} has ${JSON.stringify(depth)}`;
       if (depth.ready + depth.inFlight + depth.delayed > 0) return false;
@@ -134,9 +165,10 @@ await runChecks(async () => {
   const events: DrillEvent[] = [];
   const worker = polled.work((job) => runDrillJob(job, events), { concurrency: 100, onError() {} });
 
-  let isDone = false;
-  const work = enqueueAll(client).then(() => untilDrained(client)).finally(() => isDone = true);
-  const [kills] = await Promise.all([killInTurn(cluster, () => isDone), work]);
+  const progress: Progress = { enqueued: 0, finished: 0, isDone: false };
+  const work = enqueueAll(client, progress).then(() => untilDrained(client)).finally(() => progress.isDone = true);
+  if (IS_NAMED) void watchProgress(client, progress);
+  const [kills] = await Promise.all([killInTurn(cluster, progress), work]);
   await worker.stop();
   console.log(`        ${JOBS} jobs and ${kills} kills in ${(performance.now() / 1_000).toFixed(0)} s`);
 

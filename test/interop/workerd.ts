@@ -63,5 +63,6 @@ export async function startWorkerd(folder: string, files: readonly string[], bro
     if (event.event === "listen") urls.set(event.socket, `http://127.0.0.1:${event.port}/`);
     if (urls.size === files.length) break;
   }
+  if (urls.size < files.length) throw new Error("workerd exited before it was listening");
   return { url: (name: string) => urls.get(name)!, [Symbol.dispose]: () => void child.kill("SIGKILL") };
 }
