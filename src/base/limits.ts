@@ -1,7 +1,7 @@
 /**
  * All resource limits, each with its rationale. Every queue, buffer, list and wait needs an entry here, because
  * anything unbounded can grow until the process crashes. Relations between limits are asserted at the end of this file.
- * See also `tiered_storage_limits.ts`.
+ * See also the other `*_limits.ts` files.
  */
 import { assert } from "./assert.ts";
 

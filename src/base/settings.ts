@@ -204,6 +204,21 @@ export const SETTINGS = z.object({
     help: "Number of partitions of __consumer_offsets. Cannot be changed after that topic is created",
     kafka: { name: "offsets.topic.num.partitions", default: "50" },
   }),
+  transactionMaxTimeoutMs: flag(integer(1, INT32_MAX).default(900_000), {
+    valueName: "MS",
+    help: "Maximum transaction timeout that a producer can request. Flink's default needs 3600000",
+    kafka: { name: "transaction.max.timeout.ms", default: "900000" },
+  }),
+  transactionalIdExpirationMs: flag(integer(1_000, INT32_MAX).default(604_800_000), {
+    valueName: "MS",
+    help: "Time to keep an idle transactional id. Its producer fails if it is used after that",
+    kafka: { name: "transactional.id.expiration.ms", default: "604800000" },
+  }),
+  transactionStateLogNumPartitions: flag(integer(1, 1_000).default(8), {
+    valueName: "N",
+    help: "Number of partitions of __transactions. Cannot be changed after that topic is created",
+    kafka: { name: "transaction.state.log.num.partitions", default: "50" },
+  }),
   scrubBytesPerSecond: flag(integer(0, INT32_MAX).default(LIMITS.scrubBytesPerSecond), {
     valueName: "N",
     help: "Read rate of the weekly scrub that checks cold data for corruption; 0 disables scrubbing",

@@ -14,7 +14,7 @@ export interface TxnRef {
   readonly number: number;
 }
 
-export function isSameTxn(one: TxnRef, other: TxnRef): boolean {
+export function isSameTxn(one: Omit<TxnRef, "transactionalId">, other: typeof one): boolean {
   return one.producerId === other.producerId && one.epoch === other.epoch && one.number === other.number;
 }
 
@@ -45,4 +45,25 @@ export interface VerifyRequest extends TxnProducer {
   readonly participant: Participant;
   /** Transaction version 2: adds the participant, and begins a transaction if none is ongoing. */
   readonly adds: boolean;
+}
+
+/** The states of a transactional id, with Kafka's names. */
+export const TRANSACTION_STATUSES = [
+  "Empty",
+  "Ongoing",
+  "PrepareCommit",
+  "PrepareAbort",
+  "CompleteCommit",
+  "CompleteAbort",
+] as const;
+export type TransactionStatus = (typeof TRANSACTION_STATUSES)[number];
+
+/** Tells a partition leader the outcome of a transaction. */
+export interface MarkerRequest {
+  readonly topicId: string;
+  readonly ref: TxnRef;
+  readonly outcome: TxnOutcome;
+  /** These two are stored in the marker for Kafka's tools. Sentinel fences markers by `ref` instead. */
+  readonly markerEpoch: number;
+  readonly coordinatorEpoch: number;
 }

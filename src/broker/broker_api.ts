@@ -8,6 +8,7 @@ import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/rec
 import { SECURITY_OPERATIONS, SECURITY_RPCS } from "./operations/security.ts";
 import { SCHEDULED_OPERATIONS, SCHEDULER_RPCS } from "./operations/scheduled.ts";
 import { TOPIC_OPERATIONS, TOPIC_RPCS } from "./operations/topics.ts";
+import { TRANSACTION_OPERATIONS, TRANSACTION_RPCS } from "./operations/transactions.ts";
 
 /** The operations that clients can call. A nested table becomes a namespace, as in `broker.groups.join(…)`. */
 export const CLIENT_OPERATIONS = {
@@ -17,6 +18,7 @@ export const CLIENT_OPERATIONS = {
   keys: KEY_OPERATIONS,
   scheduled: SCHEDULED_OPERATIONS,
   groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS, queues: QUEUE_OPERATIONS },
+  transactions: TRANSACTION_OPERATIONS,
   security: SECURITY_OPERATIONS,
   placement: PLACEMENT_OPERATIONS,
 };
@@ -29,6 +31,7 @@ export const INTERNAL_OPERATIONS = {
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
   queues: QUEUE_RPCS,
+  transactions: TRANSACTION_RPCS,
   cluster: CLUSTER_RPCS,
   security: SECURITY_RPCS,
 };

@@ -12,6 +12,7 @@ import { GroupService, type GroupServiceOptions } from "../coordinator/group/gro
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
 import { PushService } from "../coordinator/subscription/push_service.ts";
+import { TransactionService } from "../coordinator/transaction/transaction_service.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
@@ -26,6 +27,7 @@ import { Maintenance } from "../partitions/maintenance/maintenance.ts";
 import { FirstSequenceGuard } from "../partitions/produce/first_sequence_guard.ts";
 import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
 import { ProduceService } from "../partitions/produce/produce_service.ts";
+import { TransactionVerifier } from "../partitions/produce/transaction_verifier.ts";
 import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
 import { ReplicationMonitor } from "../partitions/replication_monitor.ts";
 import { abbreviate } from "../partitions/stop_safety.ts";
@@ -50,8 +52,9 @@ import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { GROUP_OPERATIONS } from "./operations/groups.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { LEASE_OPERATIONS, retainedOffsets } from "./operations/queues.ts";
-import { RECORD_OPERATIONS } from "./operations/records.ts";
+import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
+import { TRANSACTION_RPCS } from "./operations/transactions.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
 
 /**
@@ -82,6 +85,8 @@ export class BrokerNode {
   dedupSupport: PeerSupport | null = null;
   readonly fetchService: FetchService;
   readonly groups: GroupService;
+  readonly transactions: TransactionService;
+  readonly transactionVerifier: TransactionVerifier;
   readonly scheduler: SchedulerService;
   readonly push: PushService;
   readonly keyIndexes: KeyIndexes;
@@ -149,13 +154,15 @@ export class BrokerNode {
     const clusterClock = this.clusterClock = member?.clusterClock ?? clock;
     const shared = { topics, clock: clusterClock, compression, counters };
     const produceOptions = { ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies };
-    const produceService = new ProduceService(produceOptions);
+    const verifier = this.transactionVerifier = this.#createTransactionVerifier();
+    const produceService = new ProduceService({ ...produceOptions, verifier });
     const coordinators = { ...shared, partitionClient: () => this.partitionClient, onError };
     this.produceService = produceService;
     const syncMetadata = member && (() => this.controllerClient.sync());
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
     this.groups = new GroupService({ ...coordinators, random, settings, ...this.#queueAccess() });
+    this.transactions = this.#createTransactionService();
     const routing = { router: { sha256: platform.sha256, partitioner }, leaderOf: this.leaderOfReplica };
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup, ...routing });
     this.push = this.#createPushService();
@@ -192,6 +199,7 @@ export class BrokerNode {
     if (this.member !== null) this.#joinCluster(this.member);
     await this.keyIndexes.resume();
     this.groups.open();
+    this.transactions.open();
     this.scheduler.start();
     this.#phase = "serving";
     this.#maintenance.start();
@@ -353,6 +361,31 @@ export class BrokerNode {
     };
   }
 
+  #createTransactionVerifier(): TransactionVerifier {
+    const { router } = this;
+    return new TransactionVerifier({
+      clock: this.clusterClock,
+      verify: (...args) => router.run(TRANSACTION_RPCS.verifyTransaction, args),
+      isPrepared: (ref) => router.run(TRANSACTION_RPCS.isTransactionPrepared, [ref.transactionalId, ref]),
+    });
+  }
+
+  #createTransactionService(): TransactionService {
+    const { router } = this;
+    return new TransactionService({
+      topics: this.topics,
+      clock: this.clusterClock,
+      compression: this.platform.compression,
+      settings: this.settings,
+      requireFeature: () => this.requireFeature("transactions", "use transactions"),
+      allocateProducerId: () => router.run(RECORD_RPCS.nextProducerId, []),
+      writeTxnMarker: (...args) => router.run(TRANSACTION_RPCS.writeTxnMarker, args),
+      // No request stores transactional state in a group yet.
+      completeGroup: () => Promise.resolve(),
+      onError: (error) => this.#onBackgroundError(error),
+    });
+  }
+
   #createPushService(): PushService {
     return new PushService({
       platform: this.platform,
@@ -450,6 +483,7 @@ export class BrokerNode {
     this.forwarder.isClosed = true;
     this.#relay?.stop();
     this.#maintenance.stop();
+    this.transactions.stop();
     this.scheduler.stop();
     try {
       await this.topics.close(new SentinelError("shutting_down", "The broker is shutting down"));

@@ -271,6 +271,8 @@ function route(node: BrokerNode, forwards: boolean, operation: OperationEntry, a
       return toLeader(node, args[0] as string, args[1] as PartitionId, operation, args);
     case "group_coordinator":
       return toGroupCoordinator(node, args[0] as string, operation, args);
+    case "transaction_coordinator":
+      return toTransactionCoordinator(node, args[0] as string, operation, args);
     case "explicit":
       throw new SentinelError("internal", `The ${operation.rpcName} RPC needs an explicit target node`);
   }
@@ -311,6 +313,18 @@ function toGroupCoordinator(node: BrokerNode, groupId: string, operation: Operat
     args,
   );
   return operation.kind === "cancelable" ? pending : pending.result;
+}
+
+async function toTransactionCoordinator(
+  node: BrokerNode,
+  id: string,
+  operation: OperationEntry,
+  args: unknown[],
+): Promise<unknown> {
+  if (!node.transactions.isOpen) await node.transactions.prepare();
+  const name = `Transactional id ${JSON.stringify(id.slice(0, 100))}`;
+  const target = { name, node: () => node.transactions.coordinatorOf(id, node.leaderOfReplica) };
+  return await forward(node, target, operation, args).result;
 }
 
 function forward(node: BrokerNode, target: RouteTarget, operation: OperationEntry, args: unknown[]): Pending<unknown> {

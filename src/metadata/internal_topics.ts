@@ -11,7 +11,22 @@ export const IDEMPOTENCY_TOPIC = "__idempotency_keys";
 /** Stores delayed records until they are due. No client can read it, because it holds the data of other topics. */
 export const SCHEDULED_TOPIC = "__scheduled";
 
-export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC, SCHEDULED_TOPIC]);
+/** Stores the state of each transactional id. Its format differs from that of Kafka's `__transaction_state`. */
+export const TRANSACTIONS_TOPIC = "__transactions";
+
+export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
+  OFFSETS_TOPIC,
+  IDEMPOTENCY_TOPIC,
+  SCHEDULED_TOPIC,
+  TRANSACTIONS_TOPIC,
+]);
+
+/** What the internal topics that are still in use store. */
+const CONTENTS: ReadonlyMap<string, string> = new Map([
+  [OFFSETS_TOPIC, "committed offsets"],
+  [SCHEDULED_TOPIC, "scheduled records"],
+  [TRANSACTIONS_TOPIC, "the outcome of transactions"],
+]);
 
 /**
  * Segments are small so that they load quickly at startup (Kafka's `offsets.topic.segment.bytes`). The batch size limit
@@ -28,6 +43,13 @@ export const SCHEDULED_TOPIC_CONFIG: TopicConfig = {
   ...OFFSETS_TOPIC_CONFIG,
   "compression.type": "producer",
   "durability": "fsync",
+};
+
+/** Every transaction appends records, and a failover replays the active segment, which compaction does not touch. */
+export const TRANSACTIONS_TOPIC_CONFIG: TopicConfig = {
+  ...OFFSETS_TOPIC_CONFIG,
+  "durability": "fsync",
+  "segment.bytes": "16777216",
 };
 
 export function isInternalTopic(name: string): boolean {
@@ -47,16 +69,16 @@ export function assertNotInternal(name: string): void {
  * repaired.
  */
 export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
-  if (topic !== OFFSETS_TOPIC && topic !== SCHEDULED_TOPIC) return;
+  if (!CONTENTS.has(topic)) return;
   const check = (name: string, isSafe: (value: string | undefined) => boolean, allowed: string): void => {
     const value = after[name];
     if (value === before[name] || isSafe(value)) return;
     const detail = `Cannot set ${name} of internal topic ${topic} to ${value ?? "its default"}: that could lose ` +
-      `${topic === OFFSETS_TOPIC ? "committed offsets" : "scheduled records"}. Use ${allowed}`;
+      `${CONTENTS.get(topic)}. Use ${allowed}`;
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
   };
   check("cleanup.policy", (value) => value === "compact", "compact");
-  check("durability", (value) => value === "fsync" || value === undefined, "fsync");
+  check("durability", (value) => value === "fsync" || (value === undefined && topic !== TRANSACTIONS_TOPIC), "fsync");
   if (topic === SCHEDULED_TOPIC) check("compression.type", (value) => value === "producer", "producer");
   // Retention has no effect on a topic that is only compacted.
   if (after["cleanup.policy"] === "compact") return;

@@ -46,6 +46,14 @@ export interface ProduceOptions {
   readonly leaderEpoch?: Epoch;
   /** The idempotent producer of the records. Records that a partition already has are not stored again. */
   readonly producer?: RecordsProducer;
+  /** Required for a transactional batch. */
+  readonly transaction?: ProduceTransaction;
+}
+
+export interface ProduceTransaction {
+  readonly transactionalId: string;
+  /** See `VerifyRequest`. */
+  readonly adds: boolean;
 }
 
 export interface IdempotentOptions extends Pick<ProduceOptions, "acks" | "expectedOffset" | "flushes"> {
@@ -85,6 +93,8 @@ export interface ProducerDescription {
   readonly lastSequence: number;
   /** The maximum timestamp of the producer's last batch. */
   readonly lastTimestamp: TimestampMs;
+  /** The first offset of the producer's open transaction, if it has one. */
+  readonly transactionStart?: Offset;
 }
 
 /** Where a fetch starts in one partition. */

@@ -180,6 +180,7 @@ export const MAY_IMPORT_PACKAGES: Readonly<Record<string, readonly string[]>> = 
   "coordinator": ["@noble/hashes"],
   "broker": ["@noble/hashes"],
   "protocols/native/wire": ["zod"],
+  "protocols/kafka": ["re2js"],
   "tiered_storage": ["zod"],
   "client/native": ["zod"],
   "http": ["hono", "zod"],

@@ -23,6 +23,8 @@ const RPC_NAMES = words(`
   cancelScheduled listScheduled schedule
   acquireLeases configureQueue listDeadLetters pauseQueue purgeDeadLetters queueStatus redriveDeadLetters
   retainedOffsets updateLeases
+  abortInPartition abortTransaction addGroupToTransaction addPartitionsToTransaction describeTransaction endTransaction
+  initTransactions isTransactionActive isTransactionPrepared listTransactions verifyTransaction writeTxnMarker
   appendDeduplicated hasDedupIds probeDeduplication
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
@@ -45,7 +47,12 @@ test("rpcMethods rejects an unknown method of ofGroup", async () => {
 
 test("the operation table has a public operation only if it filters its result or reveals nothing", () => {
   const unfiltered = OPERATIONS.filter(([, { acl, intercept }]) => acl === "public" && intercept === undefined);
-  deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownOffsetCount", "isReady", "refreshIfUnknown"]);
+  deepEqual(unfiltered.map(([name]) => name).sort(), [
+    "groups.ownOffsetCount",
+    "isReady",
+    "refreshIfUnknown",
+    "transactions.isEnabled",
+  ]);
 });
 
 test("notReadyReasons hides the details from a caller that cannot describe the cluster", () => {

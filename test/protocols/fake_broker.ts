@@ -76,6 +76,19 @@ export class FakeBroker implements BrokerApi {
     cancel: () => Promise.reject(new SentinelError("unknown_scheduled_record", "Nothing is scheduled")),
     ownCount: 0,
   };
+  readonly transactions: BrokerApi["transactions"] = {
+    isEnabled: false,
+    findCoordinator: noTransactions,
+    init: noTransactions,
+    addPartitions: noTransactions,
+    addGroup: noTransactions,
+    end: noTransactions,
+    abort: noTransactions,
+    abortInPartition: noTransactions,
+    describe: noTransactions,
+    list: async () => [],
+    stats: { ids: 0, open: 0, oldestOpenMs: 0, committed: 0, aborted: 0, timedOut: 0 },
+  };
   readonly placement: BrokerApi["placement"] = {
     describe: () => new Map(),
     electPreferred: async () => "leads_already",
@@ -515,4 +528,8 @@ export class FakeBroker implements BrokerApi {
 
 function emptyPartition(): FakePartition {
   return { batches: [], logStart: 0, highWatermark: 0 };
+}
+
+function noTransactions(): Promise<never> {
+  return Promise.reject(new SentinelError("coordinator_unavailable", "The fake broker has no transaction coordinator"));
 }

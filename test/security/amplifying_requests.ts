@@ -84,7 +84,6 @@ const STYLES = ["repeated", "distinct", "long name"] as const;
 /** Values without which a request would be rejected early or would wait. */
 const KAFKA_VALUES: Readonly<Record<string, unknown>> = {
   acks: 1,
-  transactionalId: null,
   groupInstanceId: null,
   sessionEpoch: 0,
   resourceType: 2,

@@ -39,6 +39,7 @@ const OTHERS_STEP = bySize(10, 1);
 /** Alternative ACLs that grant the same permission. The test must deny them too. */
 const EQUIVALENT_ACLS: Readonly<Record<string, readonly (readonly [Operation, Resource])[]>> = {
   "create topic": [["create", "cluster"]],
+  "alter cluster": [["cluster_action", "cluster"]],
   "write topic": [["idempotent_write", "cluster"]],
 };
 
@@ -109,6 +110,7 @@ const FILTERED: Readonly<Record<string, readonly string[]>> = {
     "HTTP GET /metrics",
     "HTTP GET /",
   ],
+  "describe transactional_id": [kafka("ListTransactions")],
   "describe group": [kafka("ListGroups"), "native listGroups", "HTTP GET /v1/groups", "HTTP GET /metrics"],
 };
 
@@ -146,7 +148,7 @@ for (const principal of PRINCIPALS) {
     const salted = { mechanism: "SCRAM-SHA-256", iterations: 4_096, salt: new Uint8Array(8) } as const;
     await broker.security.setPasswords("app", [{ ...salted, saltedPassword: new Uint8Array(32) }]);
     for (const resource of RESOURCES) {
-      for (const operation of OPERATIONS) {
+      for (const operation of resource === "transactional_id" ? ["write", "describe"] as const : OPERATIONS) {
         const permission = `${operation} ${resource}`;
         const view = await brokerFor(authenticator, broker.security, principal, allBut(operation, resource));
         const mismatches: string[] = [];

@@ -5,16 +5,16 @@
 
 /**
  * By API name, from "Operations and Resources on Protocols" in Kafka's security documentation. It omits the ACLs for
- * transactions and for inter-broker requests. Where Kafka accepts either of two ACLs, it lists the one on the topic or group.
+ * inter-broker requests. Where Kafka accepts either of two ACLs, it lists the one on the topic or group.
  */
 const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
-  Produce: ["write topic"],
+  Produce: ["write topic", "write transactional_id"],
   Fetch: ["read topic"],
   ListOffsets: ["describe topic"],
   Metadata: ["create topic", "describe topic"],
   OffsetCommit: ["read group", "read topic"],
   OffsetFetch: ["describe group", "describe topic"],
-  FindCoordinator: ["describe group"],
+  FindCoordinator: ["describe group", "describe transactional_id"],
   JoinGroup: ["read group"],
   Heartbeat: ["read group"],
   LeaveGroup: ["read group"],
@@ -29,7 +29,14 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
   DeleteTopics: ["delete topic"],
   DeleteRecords: ["delete topic"],
   // The documentation lists IdempotentWrite on the cluster. Since KIP-679, Write on any topic is also sufficient.
-  InitProducerId: ["write topic"],
+  InitProducerId: ["write topic", "write transactional_id"],
+  AddPartitionsToTxn: ["write topic", "write transactional_id"],
+  AddOffsetsToTxn: ["read group", "write transactional_id"],
+  EndTxn: ["write transactional_id"],
+  // ClusterAction is also sufficient.
+  WriteTxnMarkers: ["alter cluster"],
+  DescribeTransactions: ["describe transactional_id"],
+  ListTransactions: ["describe transactional_id"],
   OffsetForLeaderEpoch: ["describe topic"],
   DescribeConfigs: ["describe_configs cluster", "describe_configs topic"],
   AlterConfigs: ["alter_configs cluster", "alter_configs topic"],
@@ -60,7 +67,7 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
 const KAFKA_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
   // These also check Describe on the topic, to look it up by name or id. The documented ACL implies Describe, so the
   // additional check matters only if Describe is denied explicitly.
-  Produce: ["describe topic", "write topic"],
+  Produce: ["describe topic", "write topic", "write transactional_id"],
   Fetch: ["describe topic", "read topic"],
   OffsetCommit: ["describe topic", "read group", "read topic"],
   DeleteTopics: ["delete topic", "describe topic"],

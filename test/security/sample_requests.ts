@@ -19,6 +19,7 @@ import { KAFKA_ERRORS } from "../../src/protocols/kafka/wire/error_codes.ts";
 import { NativeSession } from "../../src/protocols/native/native_session.ts";
 import { encodeFrame } from "../../src/protocols/native/wire/frame.ts";
 import { MESSAGE_TYPES, type MessageName } from "../../src/protocols/native/wire/message_types.ts";
+import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { ScalarType } from "../../src/schema/field.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { requestContext } from "../http/request_context.ts";
@@ -77,6 +78,7 @@ const FORBIDDEN: ReadonlySet<unknown> = new Set([
   KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED,
   KAFKA_ERRORS.GROUP_AUTHORIZATION_FAILED,
   KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED,
+  KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 ]);
 
 /** Sends a random but plausible request, mostly for resources that exist. Returns whether it was denied. */
@@ -87,9 +89,12 @@ export async function sendKafka(
   random: SeededRandom,
   topicId: string,
 ) {
+  const isTransactional = !["Produce", "InitProducerId", "FindCoordinator"].includes(api.name) || random.below(2) === 0;
   const suggest = (type: ScalarType, name: string): unknown => {
-    if (name === "transactionalId") return null;
-    if (name === "maxWaitMs" || name === "keyType" || name === "sessionId") return 0;
+    if (name === "transactionalId") return isTransactional ? "orders" : null;
+    if (name === "keyType") return isTransactional ? 1 : 0;
+    if (name === "transactionResult") return false;
+    if (name === "maxWaitMs" || name === "sessionId") return 0;
     if (/^(?:acks|sessionEpoch|replicaId|producerId|producerEpoch)$/.test(name)) return -1;
     if (name === "electionType") return 0;
     if (name === "replicas") return type === "int32" ? 1 : undefined;
@@ -101,7 +106,7 @@ export async function sendKafka(
     // AlterConfigs rejects null values and repeated config names before it checks any permission.
     if (api.name === "AlterConfigs" && (name === "name" || name === "value")) return String(random.below(1_000));
     if (name === "value" && type === "string") return null;
-    if (name === "records") return batchOf(["a"]);
+    if (name === "records") return isTransactional ? transactionalBatch() : batchOf(["a"]);
     if (type === "uuid") return topicId;
     if (type === "int32" && /^(?:index|partition|partitions|partitionIndex(?:es)?)$/.test(name)) return 0;
     if (name === "resourceName") return random.pick(["orders", "1"]);
@@ -126,10 +131,15 @@ export async function sendKafka(
   }
 }
 
+function transactionalBatch(): Uint8Array {
+  const producer = { producerId: 1n, producerEpoch: 0, baseSequence: 0, isTransactional: true };
+  return buildRecordBatch([{ key: new Uint8Array(1), value: null, headers: [] }], { nowMs: 0, ...producer }).bytes;
+}
+
 function hasDenial(response: unknown): boolean {
   if (typeof response !== "object" || response === null || response instanceof Uint8Array) return false;
   return Object.entries(response).some(([name, value]) =>
-    name === "errorCode" ? FORBIDDEN.has(value) : hasDenial(value)
+    name === "errorCode" || name === "partitionErrorCode" ? FORBIDDEN.has(value) : hasDenial(value)
   );
 }
 

@@ -25,15 +25,16 @@ export type AclCheck<Args> = (caller: Caller, args: Args, node: BrokerNode) => S
  * - `controller`: always the controller.
  * - `leader`: the leader of the partition that the first two arguments name.
  * - `group_coordinator`: the coordinator of the group that the first argument names.
+ * - `transaction_coordinator`: the coordinator of the transactional id that is the first argument.
  * - `explicit`: the node that the calling code passes to the `Router`.
  *
- * Kafka clients find leaders and coordinators themselves, so their dispatcher handles those two routes locally.
+ * Kafka clients find leaders and coordinators themselves, so their dispatcher handles those routes locally.
  */
 type PeerRoute<Args> =
   | "controller"
   | "explicit"
   | (Args extends readonly [string, PartitionId, ...unknown[]] ? "leader" : never)
-  | (Args extends readonly [string, ...unknown[]] ? "group_coordinator" : never);
+  | (Args extends readonly [string, ...unknown[]] ? "group_coordinator" | "transaction_coordinator" : never);
 
 /** Declares an operation that other nodes can call. */
 interface Forwarded<Args> {

@@ -44,6 +44,7 @@ import {
   syncOperation,
 } from "./operation.ts";
 import { TOPIC_OPERATIONS, topicConfigEntries } from "./topics.ts";
+import { authorizeTransaction } from "./transactions.ts";
 
 export const RECORD_OPERATIONS = {
   /**
@@ -82,11 +83,13 @@ export const RECORD_OPERATIONS = {
    * Appends a Kafka record batch and takes ownership of its bytes. If `partition` is null, one is chosen round-robin.
    *
    * A batch with a producer id is appended once, and a retry gets the original result when that is safe. Fails with
-   * `out_of_order_sequence`, `invalid_producer_epoch`, or `forbidden_transactional_id` for a transactional batch.
+   * `out_of_order_sequence`, `invalid_producer_epoch`, or an error of `TransactionVerifier.append`.
    */
   produceBatch: operation({
     handle: produceBatch,
-    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
+    acl: (caller, { 0: topic, 3: { transaction } }, node) =>
+      (transaction === undefined ? null : authorizeTransaction(caller, "write", transaction.transactionalId)) ??
+        authorizeProduce(caller, topic, node),
     route: (node, [topic, partition, batch, options]) => forwardBatch(node, topic, partition, batch, options),
     quota: {
       key: "producer_byte_rate",
@@ -109,7 +112,8 @@ export const RECORD_OPERATIONS = {
   }),
 
   /**
-   * Lists the idempotent producers that appended to a partition within the last day. Fails with `unknown_topic` or
+   * Lists the idempotent producers that appended to a partition within the last day or have an open transaction
+   * there. Fails with `unknown_topic` or
    * `unknown_partition`.
    */
   describeProducers: operation({
@@ -121,10 +125,16 @@ export const RECORD_OPERATIONS = {
       // As in Kafka, a follower reports its own producer state.
       const replica = replicaOf(mustGet(node.topics, topic), partition);
       assertHasLog(replica);
-      return replica.producers().map(({ producerId, epoch, batches }) => {
+      const described = new Map<ProducerId, ProducerDescription>();
+      for (const { producerId, epoch, batches } of replica.producers()) {
         const { lastSequence, timestamp: lastTimestamp } = batches.at(-1)!;
-        return { producerId, epoch, lastSequence, lastTimestamp };
-      });
+        described.set(producerId, { producerId, epoch, lastSequence, lastTimestamp });
+      }
+      for (const { producerId, epoch, firstOffset, timestamp } of replica.openTransactions()) {
+        const known = described.get(producerId) ?? { producerId, epoch, lastSequence: -1, lastTimestamp: timestamp };
+        described.set(producerId, { ...known, transactionStart: firstOffset });
+      }
+      return [...described.values()];
     },
     acl: onTopic("read"),
     route: "leader",

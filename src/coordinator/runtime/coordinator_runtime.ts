@@ -93,6 +93,11 @@ export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
     for (const partition of this.#shards) if (typeof partition.machine === "string") partition.close();
   }
 
+  /** Unloads every state machine for good. */
+  close(): void {
+    for (const shard of this.#shards) shard.close();
+  }
+
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   #shardOf(key: string): CoordinatorShard<R, M> | undefined {

@@ -121,6 +121,15 @@ export class InternalLog<R> {
     });
   }
 
+  get epoch(): Epoch {
+    return this.#options.epoch;
+  }
+
+  /** See `Replica.confirmLeadership`. */
+  confirmLeadership(): Promise<void> | null {
+    return this.#options.replica.confirmLeadership?.() ?? null;
+  }
+
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   get #name(): string {

@@ -18,6 +18,7 @@ import { Partitioner, type PartitionerName } from "./partitioner.ts";
 import { buildBatches, type PartitionRecords, splitIntoBatches, withClockTolerance } from "./batching.ts";
 import { FirstSequenceGuard } from "./first_sequence_guard.ts";
 import { ConversionQueue, TopicCreationQueue } from "./ordering.ts";
+import { assertNoOpenTransaction, type TransactionVerifier } from "./transaction_verifier.ts";
 import {
   BatchValidator,
   convertedBatch,
@@ -49,6 +50,7 @@ export interface ProducerOptions {
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
   readonly stageLatencies: ProduceStageLatencies;
+  readonly verifier: TransactionVerifier;
 }
 
 interface CheckedBatch {
@@ -158,13 +160,6 @@ export class ProduceService {
       partitionName(name, chosen),
     );
     validator.checkHeader();
-    // Transactions are not supported. Kafka clients treat this error as fatal, whereas they would retry others.
-    if (batch.isTransactional) {
-      throw new SentinelError(
-        "forbidden_transactional_id",
-        "The batch is transactional, but this broker does not support transactions",
-      );
-    }
     // Compressed contents cannot be trusted, so every batch is decompressed: small ones here, large ones in the
     // conversion queue.
     const plain = batch.codec === "none" ? null : decompressProducedSync(batch, compression);
@@ -182,6 +177,10 @@ export class ProduceService {
   ): Promise<ProduceAck> {
     const { clock, compression } = this.#options;
     const { chosen, settings, validator, isChecked } = this.checkBatch(name, partition, batch);
+    if (batch.isTransactional && options.transaction === undefined) {
+      const detail = "A transactional batch requires a Kafka Produce request with a transactional id";
+      throw new SentinelError("forbidden_transactional_id", detail);
+    }
     const inPartition = partitionName(name, chosen);
     const append = (stored: RecordBatch, topic: Topic): Promise<ProduceAck> => {
       if (stored.sizeBytes > settings.replica.log.segmentBytes) throw largerThanSegment(stored.sizeBytes, settings);
@@ -306,14 +305,18 @@ export class ProduceService {
     try {
       const { clock, stageLatencies } = this.#options;
       const queuedMs = clock.monotonicMs();
-      for (let capacity = replica.waitForCapacity(); capacity !== null; capacity = replica.waitForCapacity()) {
-        await capacity;
+      let appended: ReplicaAppend;
+      if (batches[0]!.isTransactional) appended = await this.#appendVerified(topic, replica, batches, options);
+      else {
+        for (let capacity = replica.waitForCapacity(); capacity !== null; capacity = replica.waitForCapacity()) {
+          await capacity;
+        }
+        if (batches[0]!.hasProducerId) assertNoOpenTransaction(replica, batches[0]!);
+        appended = appendBatches(replica, batches, options);
       }
+      const { first, acknowledged, original } = appended;
       const appendedMs = clock.monotonicMs();
       stageLatencies.queue.record(appendedMs - queuedMs);
-      assertExpectedOffset(replica, options);
-      if (options.followsFirst) assertProducerKnown(replica, batches[0]!);
-      const { first, acknowledged, original } = appendBatches(replica, batches, options);
       // A queued batch uses memory until it is stored, even if no caller waits for it.
       acknowledged.then(() => {
         release();
@@ -342,11 +345,21 @@ export class ProduceService {
       };
     } catch (thrown) {
       const dependsOnLogState = thrown instanceof SentinelError &&
-        ["out_of_order_sequence", "offset_mismatch"].includes(thrown.code);
+        ["out_of_order_sequence", "offset_mismatch", "invalid_txn_state"].includes(thrown.code);
       throw dependsOnLogState ? await confirmRejection(replica, thrown) : thrown;
     } finally {
       if (!isQueued) release();
     }
+  }
+
+  #appendVerified(
+    { entry: { topicId } }: Topic,
+    replica: Replica,
+    batches: readonly RecordBatch[],
+    options: ProduceOptions,
+  ): Promise<ReplicaAppend> {
+    const request = { ...options.transaction!, topicId, batch: batches[0]!, owner: options.owner ?? null };
+    return this.#options.verifier.append(replica, request, () => appendBatches(replica, batches, options));
   }
 
   /** Charges `heldBytes` for batches of `bytes`, and returns the function that releases them. Throws `overloaded`. */
@@ -430,6 +443,8 @@ function appendBatches(
   batches: readonly RecordBatch[],
   options: ProduceOptions,
 ): ReplicaAppend {
+  assertExpectedOffset(replica, options);
+  if (options.followsFirst) assertProducerKnown(replica, batches[0]!);
   const { leaderEpoch } = options;
   if (leaderEpoch !== undefined) return replica.append(batches, { epoch: leaderEpoch });
   if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches, options);

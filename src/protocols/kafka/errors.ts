@@ -43,6 +43,25 @@ export function errorCodeOf(code: ErrorCode | null): number {
     : KAFKA_CODE_OVERRIDES[code] ?? ERRORS[code].kafkaError ?? KAFKA_ERRORS.UNKNOWN_SERVER_ERROR;
 }
 
+/**
+ * Returns the Kafka error code for a failed request to a transaction coordinator. `knowsFenced` is whether the request's
+ * version has PRODUCER_FENCED (KIP-588), and `knowsAbortable` whether it has TRANSACTION_ABORTABLE (KIP-890).
+ */
+export function transactionErrorCode(errorCode: number, knowsFenced: boolean, knowsAbortable: boolean): number {
+  switch (errorCode) {
+    case KAFKA_ERRORS.PRODUCER_FENCED:
+      return knowsFenced ? errorCode : KAFKA_ERRORS.INVALID_PRODUCER_EPOCH;
+    case KAFKA_ERRORS.TRANSACTION_ABORTABLE:
+      return knowsAbortable ? errorCode : KAFKA_ERRORS.INVALID_TXN_STATE;
+    // These stand for an overloaded or stopping broker, and some clients treat them as fatal here.
+    case KAFKA_ERRORS.NOT_ENOUGH_REPLICAS:
+    case KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER:
+      return KAFKA_ERRORS.COORDINATOR_NOT_AVAILABLE;
+    default:
+      return errorCode;
+  }
+}
+
 /** Returns the values that occur more than once. */
 export function repeated<Value>(values: Iterable<Value>): Set<Value> {
   const seen = new Set<Value>();

@@ -35,6 +35,12 @@ import { offsetFetchHandler } from "./handlers/offset_fetch.ts";
 import { offsetForLeaderEpochHandler } from "./handlers/offset_for_leader_epoch.ts";
 import { produceHandler } from "./handlers/produce.ts";
 import { syncGroupHandler } from "./handlers/sync_group.ts";
+import { addOffsetsToTxnHandler, addPartitionsToTxnHandler, endTxnHandler } from "./handlers/transactions.ts";
+import {
+  describeTransactionsHandler,
+  listTransactionsHandler,
+  writeTxnMarkersHandler,
+} from "./handlers/transaction_admin.ts";
 import { alterPartitionReassignmentsHandler } from "./handlers/alter_partition_reassignments.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./handlers/sasl.ts";
 import {
@@ -43,6 +49,8 @@ import {
 } from "./handlers/user_scram_credentials.ts";
 
 export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
+  addOffsetsToTxnHandler,
+  addPartitionsToTxnHandler,
   alterClientQuotasHandler,
   alterConfigsHandler,
   alterPartitionReassignmentsHandler,
@@ -64,8 +72,10 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   describeProducersHandler,
   describeQuorumHandler,
   describeTopicPartitionsHandler,
+  describeTransactionsHandler,
   describeUserScramCredentialsHandler,
   electLeadersHandler,
+  endTxnHandler,
   fetchHandler,
   findCoordinatorHandler,
   heartbeatHandler,
@@ -77,6 +87,7 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   listGroupsHandler,
   listOffsetsHandler,
   listPartitionReassignmentsHandler,
+  listTransactionsHandler,
   metadataHandler,
   offsetCommitHandler,
   offsetDeleteHandler,
@@ -86,4 +97,5 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   saslAuthenticateHandler,
   saslHandshakeHandler,
   syncGroupHandler,
+  writeTxnMarkersHandler,
 ];

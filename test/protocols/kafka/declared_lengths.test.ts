@@ -63,13 +63,12 @@ deepTest("readRequest never decodes more data than the request contains, in any 
   ok(errors > 1_000 && values > 1_000, `${errors} errors, ${values} values`);
 });
 
-/** The API keys of Kafka's inter-broker and controller APIs. */
+/** The API keys of Kafka's inter-broker and controller APIs, except WriteTxnMarkers, which admin tools also use. */
 const INTER_BROKER_API_KEYS: readonly number[] = [
   4,
   5,
   6,
   7,
-  27,
   52,
   53,
   54,

@@ -9,8 +9,8 @@ import { describeProducersApi, type DescribeProducersResponse } from "../wire/me
 type Partition = DescribeProducersResponse["topics"][number]["partitions"][number];
 
 /**
- * DescribeProducers (API 61, KIP-664). Returns the idempotent producer state of each partition. Transactions are not
- * supported, so the coordinator epoch and the transaction start offset are always −1.
+ * DescribeProducers (API 61, KIP-664). Returns the idempotent producer state of each partition. The coordinator epoch is
+ * always −1, because Sentinel does not fence markers by it.
  */
 export const describeProducersHandler = defineHandler(describeProducersApi, {
   async handle(request, { broker, onInternalError }) {
@@ -54,12 +54,12 @@ async function producersOf(
       `Response limit of ${LIMITS.describeProducersMax} producers exceeded. Request fewer partitions`,
     );
   }
-  return producers.map(({ producerId, epoch, lastSequence, lastTimestamp }) => ({
+  return producers.map(({ producerId, epoch, lastSequence, lastTimestamp, transactionStart }) => ({
     producerId: Number(producerId),
     producerEpoch: epoch,
     lastSequence,
     lastTimestamp,
     coordinatorEpoch: -1,
-    currentTxnStartOffset: -1,
+    currentTxnStartOffset: transactionStart ?? -1,
   }));
 }

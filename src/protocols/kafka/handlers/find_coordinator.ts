@@ -1,6 +1,6 @@
 import type { ErrorCode } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { errorCodeOf } from "../errors.ts";
+import { errorCodeOf, toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { reachableNodes } from "../endpoints.ts";
 import { findCoordinatorApi } from "../wire/messages/find_coordinator.ts";
@@ -22,10 +22,7 @@ const NO_COORDINATOR: Coordinator = { nodeId: -1, host: "", port: -1, errorCode:
 /** Placeholders for the single-coordinator fields, which batched responses do not use. */
 const UNUSED_SINGLE_FIELDS = { throttleTimeMs: 0, errorCode: 0, errorMessage: null, nodeId: 0, host: "", port: 0 };
 
-/**
- * FindCoordinator (API 10). Returns a group's coordinator. Transactions are not supported, so a transactional id
- * resolves to the first reachable node, which then rejects InitProducerId.
- */
+/** FindCoordinator (API 10). Returns the coordinator of a group or of a transactional id. */
 export const findCoordinatorHandler = defineHandler(findCoordinatorApi, {
   async handle({ key, keyType, coordinatorKeys }, context) {
     if (context.apiVersion < BATCH_VERSION) {
@@ -47,15 +44,19 @@ export const findCoordinatorHandler = defineHandler(findCoordinatorApi, {
 
 async function find(key: string, keyType: number, context: RequestContext): Promise<Coordinator> {
   const { broker } = context;
-  const error = keyType === GROUP_KEY
-    ? await prepareGroup(key, broker)
-    : keyType === TRANSACTION_KEY
-    ? null
-    : "invalid_request";
-  if (error !== null) return { ...NO_COORDINATOR, errorCode: errorCodeOf(error), errorMessage: null };
-  const nodes = reachableNodes(context);
-  const coordinator = keyType === GROUP_KEY ? broker.groups.coordinatorOf(key) : nodes[0]?.id;
-  const node = nodes.find(({ id }) => id === coordinator);
+  let coordinator: number | null;
+  if (keyType === TRANSACTION_KEY) {
+    try {
+      coordinator = await broker.transactions.findCoordinator(key);
+    } catch (thrown) {
+      return { ...NO_COORDINATOR, ...toApiError(thrown, context.onInternalError) };
+    }
+  } else {
+    const error = keyType === GROUP_KEY ? await prepareGroup(key, broker) : "invalid_request";
+    if (error !== null) return { ...NO_COORDINATOR, errorCode: errorCodeOf(error), errorMessage: null };
+    coordinator = broker.groups.coordinatorOf(key);
+  }
+  const node = reachableNodes(context).find(({ id }) => id === coordinator);
   if (node === undefined) return { ...NO_COORDINATOR, errorCode: errorCodeOf("coordinator_unavailable") };
   return { nodeId: node.id, host: node.host, port: node.port, errorCode: 0, errorMessage: null };
 }

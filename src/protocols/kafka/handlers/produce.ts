@@ -19,10 +19,11 @@ type TopicData = ProduceRequest["topicData"][number];
 type PartitionData = TopicData["partitionData"][number];
 type PartitionResponse = ProduceResponse["responses"][number]["partitionResponses"][number];
 
-/** The `acks` level and timeout of a Produce request. */
+/** The fields of a Produce request that apply to all of its partitions. */
 interface AckOptions {
   readonly acks: Acks;
   readonly timeoutMs: number;
+  readonly transactionalId: string | null;
   /** The number of per-record errors that the response may still include. */
   recordErrorsLeft: number;
 }
@@ -33,6 +34,8 @@ const OLD_MAGICS: ReadonlySet<number> = new Set([0, 1]);
 const MAGIC_AT = 16;
 const BATCH_LENGTH_AT = 8;
 const LEADER_HINT_VERSION = 10;
+/** The first version that knows TRANSACTION_ABORTABLE, and the first that adds its partitions implicitly (KIP-890). */
+const [ABORTABLE_VERSION, TRANSACTION_V2_VERSION] = [11, 12];
 const TOPIC_ID_VERSION = 13;
 /** The first version that allows zstd compression (KIP-110). */
 const ZSTD_VERSION = 7;
@@ -60,6 +63,7 @@ export const produceHandler = defineHandler(produceApi, {
     const ackOptions: AckOptions = {
       acks,
       timeoutMs: clampTimeout(request.timeoutMs),
+      transactionalId: request.transactionalId,
       recordErrorsLeft: LIMITS.recordErrorsPerRequestMax,
     };
     const topics = request.topicData.map((topic) => ({ topic, appends: appendAll(topic, ackOptions, context) }));
@@ -151,7 +155,7 @@ async function append(
   ackOptions: AckOptions,
   context: RequestContext,
 ): Promise<PartitionResponse> {
-  const { acks, timeoutMs } = ackOptions;
+  const { acks, timeoutMs, transactionalId } = ackOptions;
   try {
     if (index < 0 || index >= partitionCount) {
       throw new SentinelError("unknown_partition", `Partition ${index} of ${topic} does not exist`);
@@ -164,13 +168,19 @@ async function append(
       });
     }
     batch.setRefCount(context.refCount);
-    const ack = context.broker.produceBatch(topic, index, batch, { acks });
+    const options = transactionalId === null || !batch.isTransactional
+      ? { acks }
+      : { acks, transaction: { transactionalId, adds: context.apiVersion >= TRANSACTION_V2_VERSION } };
+    const ack = context.broker.produceBatch(topic, index, batch, options);
     // The append continues after a timeout, so keep the request buffer until the append settles.
     context.refCount?.holdWhile(ack);
     return stored(index, await withinTime(ack, timeoutMs, context.clock));
   } catch (thrown) {
     const response = failed(index, toApiError(thrown, context.onInternalError));
     if (!(thrown instanceof SentinelError)) return response;
+    if (thrown.code === "transaction_abortable" && context.apiVersion < ABORTABLE_VERSION) {
+      return { ...response, errorCode: KAFKA_ERRORS.INVALID_TXN_STATE };
+    }
     const errors = recordErrors(thrown).slice(0, ackOptions.recordErrorsLeft);
     ackOptions.recordErrorsLeft -= errors.length;
     return { ...response, recordErrors: errors };

@@ -19,6 +19,12 @@ import { deleteTopicsApi } from "./messages/delete_topics.ts";
 import { deleteRecordsApi } from "./messages/delete_records.ts";
 import { initProducerIdApi } from "./messages/init_producer_id.ts";
 import { offsetForLeaderEpochApi } from "./messages/offset_for_leader_epoch.ts";
+import { addPartitionsToTxnApi } from "./messages/add_partitions_to_txn.ts";
+import { addOffsetsToTxnApi } from "./messages/add_offsets_to_txn.ts";
+import { endTxnApi } from "./messages/end_txn.ts";
+import { writeTxnMarkersApi } from "./messages/write_txn_markers.ts";
+import { describeTransactionsApi } from "./messages/describe_transactions.ts";
+import { listTransactionsApi } from "./messages/list_transactions.ts";
 import { describeConfigsApi } from "./messages/describe_configs.ts";
 import { deleteAclsApi } from "./messages/delete_acls.ts";
 import { createAclsApi } from "./messages/create_acls.ts";
@@ -64,6 +70,12 @@ export const KAFKA_APIS: readonly KafkaApi[] = [
   deleteRecordsApi,
   initProducerIdApi,
   offsetForLeaderEpochApi,
+  addPartitionsToTxnApi,
+  addOffsetsToTxnApi,
+  endTxnApi,
+  writeTxnMarkersApi,
+  describeTransactionsApi,
+  listTransactionsApi,
   describeConfigsApi,
   deleteAclsApi,
   createAclsApi,

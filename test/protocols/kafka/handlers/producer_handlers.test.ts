@@ -53,15 +53,6 @@ test("InitProducerId returns a new id with epoch 0 in every version, ignoring th
   }
 });
 
-test("InitProducerId rejects a transactional id with a fatal error", async () => {
-  const { broker, session } = open();
-  for (const [transactionalId, errorCode] of [["orders", 53], ["", 42]] as const) {
-    const response = await call(session, initProducerIdApi, 5, { ...idempotent, transactionalId });
-    deepEqual([response["errorCode"], response["producerId"], response["producerEpoch"]], [errorCode, -1, -1]);
-  }
-  equal(broker.producerIds, 0);
-});
-
 test("InitProducerId rejects an id without an epoch, and an epoch without an id", async () => {
   const { broker, session } = open();
   for (const half of [{ producerId: 5, producerEpoch: -1 }, { producerId: -1, producerEpoch: 5 }]) {
