@@ -38,6 +38,8 @@ const kindOf = (number: number): DrillJob["kind"] => SPECIAL_KINDS[number % 101]
 const numbersTo = (count: number): number[] => Array.from({ length: count }, (_, number) => number);
 
 async function enqueueAll(client: Client, progress: Progress): Promise<void> {
+  // Calls on one queue object share requests. A request per job would dominate the drill's CPU time.
+  const queue = client.queue(TOPIC);
   const startMs = performance.now();
   for (let first = 0; first < JOBS; first += CALL_JOBS) {
     await pause(Math.max(0, startMs + KILLS * KILL_EVERY_MS * first / JOBS - performance.now()));
@@ -47,7 +49,7 @@ async function enqueueAll(client: Client, progress: Progress): Promise<void> {
         const [number, kind] = [first + at, kindOf(first + at)];
         const delay = kind === "delayed" ? { delayMs: DELAY_MS } : {};
         const job: DrillJob = { number, kind, dueMs: kind === "delayed" ? Date.now() + DELAY_MS : 0 };
-        return client.queue(TOPIC).enqueue(job, { key: `key-${number % KEYS}`, ...delay });
+        return queue.enqueue(job, { key: `key-${number % KEYS}`, ...delay });
       }),
     );
     progress.enqueued += CALL_JOBS;
