@@ -6,7 +6,8 @@ import { createInterface } from "node:readline";
 import { ROOT } from "../../tools/paths.mjs";
 import { apisOf, IS_CLUSTER, peerAddress } from "./broker_process.mjs";
 
-const RUN_MS_MAX = 240_000;
+/** A program that completes no check for this long is hung. Its total time depends on the machine's load. */
+const CHECK_MS_MAX = 240_000;
 const LINE = /^(ok|failed|none) ([a-z ]+): (.*)$/;
 
 /** The results of one client's checks. */
@@ -48,7 +49,7 @@ export class ClientRun {
       env: { ...process.env, ...env, SENTINEL_BROKER_APIS: apis.join(",") },
       stdio: ["ignore", "pipe", "pipe"],
     });
-    const timer = setTimeout(() => child.kill("SIGKILL"), RUN_MS_MAX);
+    const timer = setTimeout(() => child.kill("SIGKILL"), CHECK_MS_MAX);
     let other = "";
     child.stderr.on("data", (chunk) => other = (other + chunk).slice(-4_000));
     const exited = new Promise((resolve) => {
@@ -58,7 +59,10 @@ export class ClientRun {
     for await (const line of createInterface({ input: child.stdout })) {
       const parts = LINE.exec(line);
       if (parts === null) other = `${other}${line}\n`.slice(-4_000);
-      else this.add(parts[1], parts[2], parts[3]);
+      else {
+        this.add(parts[1], parts[2], parts[3]);
+        timer.refresh();
+      }
     }
     const code = await exited;
     clearTimeout(timer);

@@ -72,23 +72,28 @@ function stalledReader(): Scenario {
 }
 
 /** The response is larger than the kernel's socket buffers. */
-const stalledLargeResponse: Scenario = {
-  title: "a large long-poll response is aborted if the client stops reading",
-  handler: (_, context) => {
-    context.keepOpen();
-    return new Response(new Uint8Array(24 * 1024 * 1024));
-  },
-  run: async (connect, listener) => {
-    const client = connect();
-    client.pause();
-    client.send(GET);
-    while (listener.openRequests() === 0) await sleep(1);
-    while (listener.openRequests() > 0) await sleep(10);
-    client.resume();
-    await client.closed;
-    assert.ok(client.text.length < 24 * 1024 * 1024);
-  },
-};
+function stalledLargeResponse(): Scenario {
+  // Polling `openRequests` for the start could miss the whole request on a busy machine.
+  const started = Promise.withResolvers<void>();
+  return {
+    title: "a large long-poll response is aborted if the client stops reading",
+    handler: (_, context) => {
+      context.keepOpen();
+      started.resolve();
+      return new Response(new Uint8Array(24 * 1024 * 1024));
+    },
+    run: async (connect, listener) => {
+      const client = connect();
+      client.pause();
+      client.send(GET);
+      await started.promise;
+      while (listener.openRequests() > 0) await sleep(10);
+      client.resume();
+      await client.closed;
+      assert.ok(client.text.length < 24 * 1024 * 1024);
+    },
+  };
+}
 
 /** Reads every 300 ms, for longer in total than the stall timeout. The timeout leaves a margin for a loaded machine. */
 const slowReader: Scenario = {
@@ -230,7 +235,7 @@ const scenarios = (): readonly Scenario[] => [
     options: { idleMsMax: 5_000 },
   },
   stalledReader(),
-  stalledLargeResponse,
+  stalledLargeResponse(),
   slowReader,
 ];
 

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, type NodeProcess } from "./cluster_processes.ts";
 import { type CommandResult, ownKind, sentinel } from "./sentinel_command.ts";
 
@@ -23,7 +24,8 @@ test("cluster keeps accepting records through two consecutive leader kills", asy
     retry: RETRY,
   });
   const admin = kafka.admin();
-  await admin.createTopics({ topics: [{ topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 3 }] });
+  const topics = [{ topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 3 }];
+  await admin.createTopics({ topics, timeout: HANG_MS_MAX });
   const leaderOf = async (partition: number): Promise<NodeProcess> => {
     while (true) {
       const { topics: [topic] } = await admin.fetchTopicMetadata({ topics: [TOPIC] });
