@@ -154,7 +154,9 @@ const testMsMax = (size) => size === "release" ? RELEASE_TEST_MS_MAX : TEST_MS_M
 
 /** Returns the test steps of `npm test`. */
 export function quickTestSteps(isTimed = false) {
-  return testSteps("quick", ["test"], { isTimed, onDeno: (path) => !isBunFirst(path) });
+  // In short tests, Bun's highest JIT tier costs more CPU time than it saves. The deep tests use it.
+  const env = { BUN_JSC_useFTLJIT: "0" };
+  return testSteps("quick", ["test"], { isTimed, env, onDeno: (path) => !isBunFirst(path) });
 }
 
 /** Returns the statement with which a test file imports `test_size.ts`, or null. */
