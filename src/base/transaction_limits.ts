@@ -31,6 +31,8 @@ export const TRANSACTION_LIMITS = {
   verificationMsMax: 5_000,
   /** Producers that a partition leader has verified or is verifying, and so the transactions that can be open there. */
   partitionProducersMax: 16_384,
+  /** Transactional ids in one HTTP or native response. */
+  listedMax: 10_000,
   /** Length of the regular expression in ListTransactions. Matching takes time proportional to it. */
   patternCharsMax: 1_024,
   /** Matching yields to the event loop after this long. */

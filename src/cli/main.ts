@@ -33,6 +33,7 @@ import { ShutdownSignals } from "./shutdown_signals.ts";
 import { keysCommand } from "./keys_command.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
+import { transactionsCommand } from "./transactions_command.ts";
 import { usersCommand } from "./users_command.ts";
 
 /** Dependencies of the commands other than the platform. Tests replace them. */
@@ -52,6 +53,7 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     getCommand,
     topicsCommand,
     groupsCommand,
+    transactionsCommand,
     clusterCommand,
     serve,
     restoreCommand(parts.startServer),
@@ -123,7 +125,7 @@ Usage:
   sentinel <command> [flags]
 
 Commands:
-${rows.map(([name, summary]) => `  ${name.padEnd(12)}${summary}`).join("\n")}
+${rows.map(([name, summary]) => `  ${name.padEnd(14)}${summary}`).join("\n")}
 
 Examples:
   sentinel serve --port 9092 --data ./data

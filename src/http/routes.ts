@@ -75,6 +75,13 @@ import {
   tokenListSchema,
 } from "./token_routes.ts";
 import { deleteTopic, getTopic, getTopicConfig, listTopics, patchTopic, putTopic } from "./topic_routes.ts";
+import {
+  getTransaction,
+  listTransactions,
+  transactionDescriptionSchema,
+  transactionListSchema,
+  transactionsQuerySchema,
+} from "./transaction_admin_routes.ts";
 
 /** The response body for each status: a schema, a media type, or null for no body. */
 export type ResponseSchemas = Readonly<Record<number, z.ZodType | string | null>>;
@@ -267,6 +274,23 @@ export const ROUTES: readonly Route[] = [
     summary: "Delete a topic and its records",
     responses: { 204: null },
     handle: deleteTopic,
+  },
+  {
+    method: "GET",
+    path: "/v1/transactions",
+    operationId: "listTransactions",
+    summary: "List open transactions",
+    query: transactionsQuerySchema,
+    responses: { 200: transactionListSchema },
+    handle: listTransactions,
+  },
+  {
+    method: "GET",
+    path: "/v1/transactions/:id",
+    operationId: "getTransaction",
+    summary: "Describe a transactional id",
+    responses: { 200: transactionDescriptionSchema },
+    handle: getTransaction,
   },
   {
     method: "GET",

@@ -94,7 +94,8 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       "Delayed records that this node has appended to their topics",
       counters.scheduledRecordsPublished,
     ) +
-    compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
+    transactionFamilies(broker) + compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) +
+    keyFamilies(counters) +
     lsmFamilies(lsm);
 }
 
@@ -107,6 +108,31 @@ function httpFamilies({ httpRequestsInFlight, httpLongPolls, httpResponseBufferB
       "sentinel_http_response_buffer_bytes",
       "Memory held by HTTP responses that clients have not yet read",
       httpResponseBufferBytes,
+    );
+}
+
+function transactionFamilies({ transactions: { stats } }: BrokerApi): string {
+  return gauge("sentinel_transactional_ids", "Transactional IDs that this node coordinates", stats.ids) +
+    gauge(
+      "sentinel_transactions_open",
+      "Transactions of this coordinator that are ongoing or being completed",
+      stats.open,
+    ) +
+    gauge(
+      "sentinel_transaction_oldest_open_seconds",
+      "Age of the oldest of those transactions, or 0",
+      stats.oldestOpenMs / 1_000,
+    ) +
+    counter("sentinel_transactions_committed_total", "Transactions that this node committed", stats.committed) +
+    counter(
+      "sentinel_transactions_aborted_total",
+      "Transactions that this node aborted, for any reason",
+      stats.aborted,
+    ) +
+    counter(
+      "sentinel_transactions_timed_out_total",
+      "Transactions that this node aborted after their timeout",
+      stats.timedOut,
     );
 }
 

@@ -110,7 +110,7 @@ const FILTERED: Readonly<Record<string, readonly string[]>> = {
     "HTTP GET /metrics",
     "HTTP GET /",
   ],
-  "describe transactional_id": [kafka("ListTransactions")],
+  "describe transactional_id": [kafka("ListTransactions"), "native listTransactions", "HTTP GET /v1/transactions"],
   "describe group": [kafka("ListGroups"), "native listGroups", "HTTP GET /v1/groups", "HTTP GET /metrics"],
 };
 

@@ -52,6 +52,8 @@ const PUBLIC_OPERATIONS = new Set([
   "groups.ownOffsetCount",
   "groups.queues.ownStatuses",
   "refreshIfUnknown",
+  "transactions.isEnabled",
+  "transactions.list",
 ]);
 
 /** Asking what the caller may see, in order to shape a response, does not count as an ACL that the request requires. */

@@ -39,8 +39,14 @@ const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 const COMMITTED_OFFSET = { topic: "orders", partition: 0, offset: 0, leaderEpoch: -1, metadata: "" };
 /** Opens a broker with a topic and a group named `orders`. */
 export async function openOrders(overrides: Parameters<typeof openBroker>[0] = {}) {
-  const opened = await openBroker({ offsetsTopicPartitions: 1, groupInitialRebalanceDelayMs: 0, ...overrides });
+  const opened = await openBroker({
+    offsetsTopicPartitions: 1,
+    transactionStateLogNumPartitions: 1,
+    groupInitialRebalanceDelayMs: 0,
+    ...overrides,
+  });
   await restoreOrders(opened.broker);
+  await opened.broker.transactions.init("orders", { timeoutMs: 60_000, producer: null });
   return opened;
 }
 
@@ -94,6 +100,7 @@ export async function sendKafka(
     if (name === "transactionalId") return isTransactional ? "orders" : null;
     if (name === "keyType") return isTransactional ? 1 : 0;
     if (name === "transactionResult") return false;
+    if (/^(?:state|producerId)Filters$|^durationFilter$/.test(name)) return type === "string" ? "Empty" : -1;
     if (name === "maxWaitMs" || name === "sessionId") return 0;
     if (/^(?:acks|sessionEpoch|replicaId|producerId|producerEpoch)$/.test(name)) return -1;
     if (name === "electionType") return 0;
@@ -173,6 +180,9 @@ export const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   describeQueue: { group: "orders" },
   pauseQueue: { group: "orders", paused: false },
   getByKey: { topic: "orders", key: new Uint8Array(1), waitMs: 0 },
+  listTransactions: { all: true },
+  describeTransaction: { transactionalId: "orders" },
+  abortTransaction: { transactionalId: "orders" },
   authenticate: { mechanism: "PLAIN", message: new Uint8Array(1) },
   createToken: { name: "a", rules: [{ operation: "read", resource: "topic", name: "a" }], expiresMs: null },
   listTokens: {},
@@ -261,6 +271,7 @@ export const HTTP_BODIES: Readonly<Record<string, unknown>> = {
 const QUERIES: Readonly<Record<string, string>> = {
   "POST /v1/topics/:topic/raw": "?key=a",
   "GET /v1/groups/:group/dead-letters": "?topic=orders",
+  "GET /v1/transactions": "?state=all",
   "DELETE /v1/acls": "?principal=User:a",
 };
 

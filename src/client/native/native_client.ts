@@ -33,6 +33,7 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import { ClusterAdmin, GroupClient, type SendRequest } from "./group_client.ts";
 import { type ConnectionHooks, type OpenedTransport, ReconnectingTransport } from "./reconnecting_transport.ts";
 import { type Credentials, SecurityAdmin } from "./security_admin.ts";
+import { TransactionAdmin } from "./transaction_admin.ts";
 import { SocketTransport, type Transport } from "./transport.ts";
 
 export interface NativeClientOptions {
@@ -153,6 +154,7 @@ export class NativeClient {
   readonly #requestTimeoutMs: number;
   readonly groups: GroupClient;
   readonly security: SecurityAdmin;
+  readonly transactions: TransactionAdmin;
   readonly placement: ClusterAdmin;
   #reconnects: boolean;
 
@@ -165,6 +167,7 @@ export class NativeClient {
       this.#request(name, request, schema, this.#requestTimeoutMs + waitMs);
     this.groups = new GroupClient(request);
     this.security = new SecurityAdmin(request);
+    this.transactions = new TransactionAdmin(request);
     this.placement = new ClusterAdmin(request);
   }
 

@@ -60,6 +60,7 @@ import {
   handleSetPasswords,
 } from "./security_handlers.ts";
 import { handleAlterTopic, handleCreateTopic, handleDeleteTopic, handleDescribeTopic } from "./topic_handlers.ts";
+import { handleAbortTransaction, handleDescribeTransaction, handleListTransactions } from "./transaction_handlers.ts";
 import { encodeFrame, readFrame } from "./wire/frame.ts";
 import {
   ERROR_REPLY,
@@ -245,6 +246,12 @@ export class NativeSession {
         return handleBalance(context, payload);
       case "getByKey":
         return handleGetByKey(context, payload);
+      case "listTransactions":
+        return handleListTransactions(context, payload);
+      case "describeTransaction":
+        return handleDescribeTransaction(context, payload);
+      case "abortTransaction":
+        return handleAbortTransaction(context, payload);
       case "authenticate":
       case "createToken":
       case "listTokens":

@@ -13,6 +13,7 @@ import * as access from "../../../src/protocols/native/wire/security_messages.ts
 import * as placement from "../../../src/protocols/native/wire/cluster_messages.ts";
 import * as groups from "../../../src/protocols/native/wire/group_messages.ts";
 import * as requests from "../../../src/protocols/native/wire/requests.ts";
+import * as transactions from "../../../src/protocols/native/wire/transaction_messages.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { BROKER_SETTINGS } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
@@ -115,6 +116,9 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
   purgeDeadLetters: { group, topic: nearlyTopic },
   describeQueue: { group },
   pauseQueue: { group, paused: (random) => random.pick([true, false, 1]) },
+  listTransactions: { all: (random) => random.pick([true, false, 1]) },
+  describeTransaction: { transactionalId: anyText },
+  abortTransaction: { transactionalId: anyText },
   getByKey: {
     topic: nearlyTopic,
     key: (random) => random.below(4) === 0 ? anyText(random) : randomBytes(random, random.pick([0, 1, 3, 1_030])),
@@ -195,6 +199,9 @@ const SCHEMAS = {
   purgeDeadLetters: groups.deadLettersRequest,
   describeQueue: groups.groupRequest,
   pauseQueue: groups.pauseQueueRequest,
+  listTransactions: transactions.listTransactionsRequest,
+  describeTransaction: transactions.transactionRequest,
+  abortTransaction: transactions.transactionRequest,
   getByKey: requests.getByKeyRequest,
   allocateProducerId: requests.allocateProducerIdRequest,
   authenticate: access.authenticateRequest,

@@ -19,10 +19,6 @@ const ABSENT = /^absent$/;
 
 /** Kafka APIs that Sentinel does not support, by API key. */
 const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
-  24: "transactions are not implemented",
-  25: "transactions are not implemented",
-  26: "transactions are not implemented",
-  27: "transactions are not implemented",
   28: "transactions are not implemented",
   34: "a node has only one data directory",
   38: "delegation tokens are not implemented",
@@ -31,8 +27,6 @@ const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
   41: "delegation tokens are not implemented",
   57: "feature levels cannot be changed",
   64: "UnregisterBroker is not implemented",
-  65: "transactions are not implemented",
-  66: "transactions are not implemented",
   68: "the consumer group protocol of KIP-848 is not implemented",
   69: "the consumer group protocol of KIP-848 is not implemented",
   76: "share groups are not implemented",
@@ -62,9 +56,8 @@ const VERSIONS: readonly ExpectedDifference[] = [
   })),
   {
     step: /^api versions$/,
-    path: /^(?:SupportedFeatures|FinalizedFeatures|FinalizedFeaturesEpoch)$/,
-    ours: ABSENT,
-    reason: "Sentinel has no feature levels; transaction.version requires transactions",
+    path: /^(?:SupportedFeatures|FinalizedFeatures)/,
+    reason: "Sentinel lists only the features that clients act on, and their epoch never changes",
   },
 ];
 
@@ -102,7 +95,7 @@ const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: st
   ["quotas always use Kafka's default measurement window", "quota.", "client.quota."],
   ["share groups and streams groups are not implemented", "share.", "group.share.", "group.streams."],
   ["only classic groups are implemented, on a single thread", "group.consumer.", "group.coordinator."],
-  ["transactions are not implemented", "transaction.", "transactional.", "add.partitions.to.txn."],
+  ["transactions have only three settings, and are always verified", "transaction.", "add.partitions.to.txn."],
   ["metrics are exposed over HTTP", "telemetry.", "metric.", "metrics.", "kafka.metrics.", "auto.include.jmx."],
   ["Java plug-ins are not supported", "create.topic.policy.", "alter.config.policy.", "config.providers$"],
   [
@@ -131,7 +124,8 @@ function unlisted([reason, ...names]: readonly [string, ...string[]]): ExpectedD
 }
 
 /** Configs for which Sentinel has its own values, in `base/limits.ts` and `coordinator/group/types.ts`. */
-const DIFFERENT_VALUES = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|offsets\\.topic\\.num\\.partitions";
+const DIFFERENT_VALUES = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|offsets\\.topic\\.num\\.partitions" +
+  "|transaction\\.state\\.log\\.num\\.partitions";
 
 const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),
