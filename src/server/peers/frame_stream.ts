@@ -1,6 +1,7 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Connection } from "../../platform/network.ts";
 import { encodeFrameHead, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameError } from "../../protocols/native/wire/frame_decoder.ts";
@@ -17,6 +18,7 @@ export class FrameStream {
   /** Called whenever the write queue shrinks, and on close. */
   onDrain: (() => void) | null = null;
   readonly #connection: Connection;
+  readonly #clock: Clock;
   readonly #time: PauseAwareClock;
   readonly #decoder: FrameDecoder;
   /** How many more bytes the peer can send before it must be trusted. */
@@ -31,10 +33,11 @@ export class FrameStream {
   #queuedBytes = 0;
   #closeReason: string | null = null;
 
-  constructor(connection: Connection, time: PauseAwareClock, buffers: BufferPool) {
+  constructor(connection: Connection, clock: Clock, time: PauseAwareClock, buffers: BufferPool) {
     this.#decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax, buffers });
     this.#connection = connection;
     this.peer = connection.peer;
+    this.#clock = clock;
     this.#time = time;
     this.lastReceivedMs = time.now();
   }
@@ -65,12 +68,18 @@ export class FrameStream {
 
   /** Returns the next frame, or null once the connection is closed (see `closeReason`). Calls must not overlap. */
   async next(): Promise<Frame | null> {
-    while (this.#closeReason === null) {
-      const body = this.#decoder.next();
-      if (isFrameError(body)) this.close(body.error);
-      else if (body !== null) return readFrame(body);
-      else await this.#readChunk();
+    while (true) {
+      const frame = this.nextBuffered();
+      if (frame !== null || this.#closeReason !== null) return frame;
+      await this.#readChunk();
     }
+  }
+
+  /** Like `next`, but also returns null if no complete frame has been received yet. */
+  nextBuffered(): Frame | null {
+    const body = this.#closeReason === null ? this.#decoder.next() : null;
+    if (!isFrameError(body)) return body === null ? null : readFrame(body);
+    this.close(body.error);
     return null;
   }
 
@@ -132,7 +141,8 @@ export class FrameStream {
 
   async #write(): Promise<void> {
     this.#isWriting = true;
-    await undefined;
+    // Not a microtask: every disk completion and socket read has its own, and would cause a system call per peer.
+    await new Promise<void>((resolve) => void this.#clock.after(0, resolve));
     try {
       while (this.#unsent.length > 0) {
         const slices = this.#nextSlices();

@@ -64,7 +64,7 @@ async function handleConnection(
   pool: UnauthenticatedPool,
   options: PeerListenerOptions,
 ): Promise<void> {
-  const stream = new FrameStream(connection, options.time, options.buffers);
+  const stream = new FrameStream(connection, options.clock, options.time, options.buffers);
   handshaking.add(stream);
   const leavePool = pool.add(connection.peer, () => stream.close("evicted during the handshake", { isLost: true }));
   const timeoutReason = `the handshake timed out after ${LIMITS.peerHelloMsMax} ms`;

@@ -64,7 +64,7 @@ export async function dialPeer(
   });
   connecting.catch(() => {});
   try {
-    stream = new FrameStream(await Promise.race([connecting, late]), time, buffers);
+    stream = new FrameStream(await Promise.race([connecting, late]), clock, time, buffers);
     stream.send(first.type, 0, [first.message]);
     const response = await stream.next();
     if (response !== null) return { stream, response };

@@ -215,7 +215,8 @@ export class PeerNode {
     this.#accepted.set(stream, calls);
     if (this.#events !== null) this.#beginWith(stream, calls);
     this.#markAlive();
-    for (let frame = await stream.next(); frame !== null; frame = await stream.next()) {
+    // The frames of one read are handled without yielding, so that their appends share a write and a reply.
+    for (let frame = await stream.next(); frame !== null; frame = stream.nextBuffered() ?? await stream.next()) {
       this.#handleFrame(frame, stream, calls);
     }
     this.#accepted.delete(stream);
