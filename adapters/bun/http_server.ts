@@ -232,6 +232,19 @@ function withStallTimeout(
   return new Response(stream, { status, statusText, headers });
 }
 
+/** Groups the small requests of a `node:http` listener by tick, as `BunRequestContext.readBody` does. */
+function deferringSmallBodies(handler: Handler): Handler {
+  return (request, context) =>
+    handler(request, {
+      ...context,
+      async readBody(onBytes) {
+        const bytes = await context.readBody(onBytes);
+        if (bytes.length > 0 && bytes.length <= DEFERRED_BYTES_MAX) await endOfTick();
+        return bytes;
+      },
+    });
+}
+
 export const bunHttpServer: HttpServer = {
   async listen(address, handler, options): Promise<HttpListener> {
     // `Bun.serve` cannot reload a certificate, expose a request's client certificate, or count and evict connections
@@ -239,7 +252,7 @@ export const bunHttpServer: HttpServer = {
     const needsPool = options.unauthenticatedConnectionsMax !== undefined && !isLoopbackHost(address.host);
     if (options.identity !== undefined || needsPool) {
       const { createHttpServer } = await import("../node/http_server.ts");
-      return await createHttpServer(bunClock).listen(address, handler, options);
+      return await createHttpServer(bunClock).listen(address, deferringSmallBodies(handler), options);
     }
     const host = { handler, options, bodyDeadlines: new TimeoutQueue(bunClock, options.bodyMsMax), isStopping: false };
     let server: Bun.Server<undefined>;
