@@ -71,6 +71,13 @@ async function attempt<Result>(operation: string, subject: string, call: () => P
   }
 }
 
+/** A missing file is common at startup, and a `PlatformError` for it would capture a stack trace. */
+function nullIfMissing(thrown: unknown): null {
+  const name = errnoName(thrown);
+  if (name === "ENOENT" || name === "ENOTDIR") return null;
+  throw thrown;
+}
+
 class NodeDisk implements Disk {
   readonly #raw: RawFileSystem;
   readonly #faults: DiskFaults;
@@ -93,16 +100,10 @@ class NodeDisk implements Disk {
   }
 
   async status(path: string): Promise<FileStatus | null> {
-    try {
-      const found = await attempt("stat", path, () => lstat(path));
-      const kind = found.isFile() ? "file" : found.isDirectory() ? "directory" : "other";
-      return { kind, sizeBytes: kind === "file" ? found.size : 0 };
-    } catch (thrown) {
-      if (thrown instanceof PlatformError && (thrown.code === "not_found" || thrown.code === "not_a_directory")) {
-        return null;
-      }
-      throw thrown;
-    }
+    const found = await attempt("stat", path, () => lstat(path).catch(nullIfMissing));
+    if (found === null) return null;
+    const kind = found.isFile() ? "file" : found.isDirectory() ? "directory" : "other";
+    return { kind, sizeBytes: kind === "file" ? found.size : 0 };
   }
 
   async createDirectory(path: string): Promise<void> {
@@ -175,21 +176,29 @@ class NodeDiskFile implements DiskFile {
     });
   }
 
-  writeAt(position: number, slices: readonly Uint8Array[]): Promise<void> {
-    return this.#run("write", async () => {
+  /** Every small append comes through here, so it avoids the closures and promises of `#run` and `attempt`. */
+  async writeAt(position: number, slices: readonly Uint8Array[]): Promise<void> {
+    this.#begin("write");
+    try {
       this.#mustBeWritable("write");
       let at = position;
-      for (let rest = [...coalesceSlices(slices)]; rest.length > 0;) {
-        const now = this.#injectShortWrite(rest.slice(0, WRITEV_SLICES_MAX));
-        const count = await attempt("write", this.#path, async () => {
-          await this.#faults.beforeWrite?.(this.#path);
-          return await this.#raw.write(at, now);
-        });
+      let rest = slices.length === 1 && slices[0]!.length > 0 ? slices : [...coalesceSlices(slices)];
+      while (rest.length > 0) {
+        let count: number;
+        try {
+          if (this.#faults.beforeWrite !== undefined) await this.#faults.beforeWrite(this.#path);
+          count = await this.#raw.write(at, this.#injectShortWrite(rest.slice(0, WRITEV_SLICES_MAX)));
+        } catch (thrown) {
+          if (errnoName(thrown) === "EINTR") continue;
+          throw platformError(thrown, "write", this.#path);
+        }
         if (count <= 0) throw new PlatformError("io", "write", this.#path, { detail: "no bytes were written" });
         at += count;
         rest = withoutFirst(rest, count);
       }
-    });
+    } finally {
+      this.#end();
+    }
   }
 
   sync(): Promise<void> {
@@ -223,13 +232,21 @@ class NodeDiskFile implements DiskFile {
   }
 
   async #run<Result>(operation: string, work: () => Promise<Result>): Promise<Result> {
-    if (this.#closing !== null) throw new PlatformError("closed", operation, this.#path);
-    this.#running++;
+    this.#begin(operation);
     try {
       return await work();
     } finally {
-      if (--this.#running === 0) this.#idle?.();
+      this.#end();
     }
+  }
+
+  #begin(operation: string): void {
+    if (this.#closing !== null) throw new PlatformError("closed", operation, this.#path);
+    this.#running++;
+  }
+
+  #end(): void {
+    if (--this.#running === 0) this.#idle?.();
   }
 
   /** The kernel would return EBADF, which maps to `closed`. */

@@ -117,8 +117,14 @@ export class TailCache {
   read(from: Offset, maxBytes: number, upTo: Offset): RecordBatch[] | null {
     const startOffset = this.startOffset;
     if (startOffset === null || from < startOffset) return null;
-    let low = this.#first;
+    // Followers and tailing consumers read near the end. Each probe is a CPU cache miss, so search from there.
     let high = this.#batches.length;
+    let low = high;
+    for (let step = 1; low > this.#first; step *= 2) {
+      low = Math.max(this.#first, low - step);
+      if (this.#batches[low]!.batch.baseOffset <= from) break;
+      high = low;
+    }
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#batches[middle]!.batch.lastOffset < from) low = middle + 1;
