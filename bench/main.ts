@@ -9,8 +9,9 @@
  *
  * - `--smoke`: uses tiny sizes to check that the workloads run, and selects all workloads if none is named. A smoke run
  *   fails on errors, never on slowness.
- * - `--short`: runs fewer and shorter rounds at full size. Only `nats-cluster` and `shutdown` support it.
- * - `--baseline BINARY`: also compares with another Sentinel binary. The same two workloads support it.
+ * - `--short`: runs fewer and shorter rounds. Only `nats-cluster`, `large-batches` and `shutdown`
+ *   support it.
+ * - `--baseline BINARY`: also compares with another Sentinel binary. The same workloads support it.
  * - `--json`: prints one line of JSON per measurement, with the fields workload, figure, value, unit, beside (the
  *   baseline's name), besideValue, ratio, runtime and commit.
  * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine and the date.
@@ -41,6 +42,7 @@ const NOT_IN_ALL = [
   "kafka-peer",
   "kafka-cluster",
   "nats-cluster",
+  "large-batches",
   "queue",
   "shutdown",
   "kafka-connections",

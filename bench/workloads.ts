@@ -9,6 +9,7 @@ import { kafkaCodecs } from "./workloads/kafka_codecs.ts";
 import { kafkaConnections } from "./workloads/kafka_connections.ts";
 import { kafkaPeer } from "./workloads/kafka_peer.ts";
 import { kafkaTls } from "./workloads/kafka_tls.ts";
+import { largeBatches } from "./workloads/large_batches.ts";
 import { logAppend } from "./workloads/log_append.ts";
 import { logAppendFsync } from "./workloads/log_append_fsync.ts";
 import { kafkaCompact, logCompact } from "./workloads/log_compact.ts";
@@ -78,6 +79,7 @@ export const WORKLOADS: readonly Workload[] = [
   kafkaTls,
   kafkaCluster,
   natsCluster,
+  largeBatches,
   queue,
   shutdown,
   clusterPartitions,

@@ -40,16 +40,16 @@ export async function loadPlan(cluster: Cluster, partitions: number): Promise<Ui
   return Buffer.concat([int32(connections.length), ...connections, int32(requests.length), ...requests]);
 }
 
-/** Starts this checkout, or the binary at `binaryPath`. */
+/** Starts this checkout, or the binary at `binaryPath`. Each request carries `batch`. */
 export async function sentinelCluster(
   context: BenchContext,
   count: number,
   binaryPath: string | null,
+  batch: Uint8Array = createBatch(1, VALUE_BYTES).bytes,
 ): Promise<Cluster> {
   const { platform } = context;
   const nodes = await startCluster(context, count, { binaryPath });
   const ports = nodes.map(({ port }) => port);
-  const batch = createBatch(1, VALUE_BYTES).bytes;
   const request = (partitions: number, partition: number) => produceRequest(`bench-${partitions}`, partition, batch);
   const send = async (port: number, frame: Uint8Array) => {
     const connection = await KafkaConnection.open(platform.network, port);

@@ -28,10 +28,16 @@ const PACED_RECORDS_PER_S = 2_000;
 const FULL = { passes: 3, rounds: 1, roundMs: 10_000, warmUpMs: 12_000, pacedSeconds: 12 };
 const SHORT = { passes: 1, rounds: 2, roundMs: 2_000, warmUpMs: 6_000, pacedSeconds: 6 };
 
-const SETUPS = [
+interface Setup {
+  readonly nodes: number;
+  readonly prefix: string;
+  readonly partitionCounts: readonly number[];
+}
+
+const SETUPS: readonly Setup[] = [
   { nodes: 3, prefix: "", partitionCounts: [1, 30, 300] },
   { nodes: 1, prefix: "one_node_", partitionCounts: [300] },
-] as const;
+];
 
 const TARGETS: Readonly<Record<string, Target>> = {
   fsync_1p_records_per_s: { of: "ratio", atLeast: 0.9 },
@@ -94,12 +100,15 @@ async function compare(context: BenchContext): Promise<Measurement[]> {
   for (let pass = 0; pass < (isShort ? SHORT : FULL).passes; pass++) {
     for (const setup of SETUPS) {
       for (const [at, system] of systems.entries()) {
+        // A short run needs the baseline only for the flushes and the latency.
+        const isReduced = isShort && system.prefix === "baseline_";
+        if (isReduced && setup.nodes === 1) continue;
         const data = `${directory}/data`;
         await mkdir(data);
         context.progress(`pass ${pass + 1}, ${setup.nodes} nodes, ${system.name}`);
         {
           await using cluster = await system.start({ ...context, directory: data }, setup.nodes);
-          await measure(context, cluster, setup, samples[at]!);
+          await measure(context, cluster, isReduced ? { ...setup, partitionCounts: [300] } : setup, samples[at]!);
         }
         await rm(data, { recursive: true });
         // Write back dirty pages now, so that the next system's fsyncs do not wait for them.
@@ -129,7 +138,7 @@ function report(systems: readonly System[], samples: readonly Samples[]): Measur
 async function measure(
   { directory, isShort }: BenchContext,
   cluster: Cluster,
-  { nodes, prefix, partitionCounts }: typeof SETUPS[number],
+  { nodes, prefix, partitionCounts }: Setup,
   samples: Samples,
 ): Promise<void> {
   const { rounds, roundMs, warmUpMs, pacedSeconds } = isShort ? SHORT : FULL;

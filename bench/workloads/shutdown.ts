@@ -1,6 +1,7 @@
 /**
  * `shutdown`: the time from SIGTERM to exit of one node with 9,900 partitions that each have one record, and the time until
  * it is ready again. The records are written just before the signal, so the shutdown must sync their segments.
+ * A short run has 3,000 partitions.
  */
 import { mkdir } from "node:fs/promises";
 import { KafkaConnection } from "../kafka_connection.ts";
@@ -14,6 +15,7 @@ import { type BenchContext, withBaseline, withoutBaseline, type Workload } from 
 const WORKLOAD = "shutdown";
 /** Several topics, because creating 9,900 partitions in one request can exceed its timeout. */
 const FULL = { topics: 33, partitions: 300 };
+const SHORT = { topics: 10, partitions: 300 };
 const SMOKE = { topics: 1, partitions: 2 };
 const ROUNDS = 3;
 /** The default timeout would end a slow shutdown early and hide its duration. */
@@ -33,15 +35,21 @@ export const shutdown: Workload = {
       if (baselinePath === null) continue;
       baselines.push(await restart({ ...context, directory: `${directory}/${round}-baseline` }, baselinePath));
     }
-    return (["stop", "start"] as const).map((step) => {
+    const { topics, partitions } = sizeOf(context);
+    const durations = (["stop", "start"] as const).map((step) => {
       const named = { workload: WORKLOAD, figure: `${step}_ms`, unit: "ms" };
       const values = ours.map((round) => round[step]);
       if (baselinePath === null) return withoutBaseline(named, median(values));
       const comparison = comparisonOf(baselines.map((round) => round[step]), values);
       return withBaseline({ ...named, beside: "baseline build" }, comparison);
     });
+    return [withoutBaseline({ workload: WORKLOAD, figure: "partitions", unit: "" }, topics * partitions), ...durations];
   },
 };
+
+function sizeOf({ isSmoke, isShort }: BenchContext): typeof FULL {
+  return isSmoke ? SMOKE : isShort ? SHORT : FULL;
+}
 
 async function restart(context: BenchContext, binaryPath: string | null): Promise<Durations> {
   await mkdir(context.directory);
@@ -61,11 +69,11 @@ async function restart(context: BenchContext, binaryPath: string | null): Promis
 }
 
 /** Creates the partitions, then writes one record of 1 KB to each. */
-async function fill({ platform, isSmoke }: BenchContext, port: number): Promise<void> {
-  const { topics, partitions } = isSmoke ? SMOKE : FULL;
+async function fill(context: BenchContext, port: number): Promise<void> {
+  const { topics, partitions } = sizeOf(context);
   const names = Array.from({ length: topics }, (_, at) => `bench-${at}`);
   const batch = createBatch(1, 1_000).bytes;
-  const connection = await KafkaConnection.open(platform.network, port);
+  const connection = await KafkaConnection.open(context.platform.network, port);
   try {
     for (const name of names) {
       assertSuccess("createTopics", await connection.send(createTopicRequest(name, partitions, {})));
