@@ -74,14 +74,18 @@ export class KeyedMutex {
   }
 }
 
-/** The concurrency of `inParallel`. Additional workers would only queue for the disk. */
+/** The default concurrency of `inParallel`. It leaves I/O threads for the syncs that clients wait for. */
 export const DISK_WORKERS = 8;
 
 /**
- * Runs `work` for each index from 0 to `count` − 1, at most `DISK_WORKERS` at a time. After a failure no new task
+ * Runs `work` for each index from 0 to `count` − 1, at most `workers` at a time. After a failure no new task
  * starts, and the first error is thrown once the tasks in flight have finished.
  */
-export async function inParallel(count: number, work: (at: number) => Promise<void>): Promise<void> {
+export async function inParallel(
+  count: number,
+  work: (at: number) => Promise<void>,
+  workers = DISK_WORKERS,
+): Promise<void> {
   let next = 0;
   const failures: unknown[] = [];
   const runner = async (): Promise<void> => {
@@ -95,7 +99,7 @@ export async function inParallel(count: number, work: (at: number) => Promise<vo
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(count, DISK_WORKERS) }, runner));
+  await Promise.all(Array.from({ length: Math.min(count, workers) }, runner));
   if (failures.length > 0) throw failures[0];
 }
 

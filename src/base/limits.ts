@@ -403,8 +403,11 @@ export const LIMITS = {
   ioThreadsMin: 16,
   /** Size of the node's journal. A startup after a crash reads it into memory. Writes bypass it while it is full. */
   journalBytes: 64 * MIB,
-  /** A larger write bypasses the journal, because writing it twice would cost more than its own fsync. */
-  journalEntryBytesMax: 128 * KIB,
+  /**
+   * A larger write bypasses the journal, because writing it twice would cost more than its own fsync. At 128 KiB, batches
+   * of 100 KB were at least 15% slower than without a journal (`large-batches` benchmark).
+   */
+  journalEntryBytesMax: 32 * KIB,
   /** Size of one journal write. Entries that arrive while the next one is full bypass the journal. */
   journalGroupBytesMax: 4 * MIB,
   /** The journal file grows by at most this many zeros at a time, which delay one sync. */
@@ -456,6 +459,8 @@ export const LIMITS = {
    * this. Reading that much takes about as long as the syncs that are saved.
    */
   cleanStartupScanBytesMax: 256 * KIB,
+  /** Logs that a shutdown closes at a time. Concurrent syncs share file system commits and device flushes. */
+  shutdownWorkers: 64,
   /** A larger snapshot file cannot be valid and is not loaded. */
   producerSnapshotFileBytesMax: 32 * MIB,
   /**

@@ -256,7 +256,8 @@ export class ReplicaReconciler {
   async close(reason: SentinelError): Promise<void> {
     await this.#cleanedUp;
     while (!this.isSettled) await this.#topicLocks.whenAllDone();
-    const failures = await closeAll([...this.#topics.values()].flatMap((topic) => topic.replicas), reason);
+    const replicas = [...this.#topics.values()].flatMap((topic) => topic.replicas);
+    const failures = await closeAll(replicas, reason, LIMITS.shutdownWorkers);
     if (failures.length > 0) throw storageError(failures[0], "A log could not be closed");
   }
 
@@ -524,11 +525,11 @@ function configure(replica: Replica, { entry, settings }: Topic): void {
 }
 
 /** Returns the errors of the replicas that failed to close. */
-async function closeAll(replicas: readonly Replica[], reason: SentinelError): Promise<unknown[]> {
+async function closeAll(replicas: readonly Replica[], reason: SentinelError, workers?: number): Promise<unknown[]> {
   const failures: unknown[] = [];
   await inParallel(replicas.length, async (at) => {
     await replicas[at]!.close(reason).catch((thrown: unknown) => failures.push(thrown));
-  });
+  }, workers);
   return failures;
 }
 

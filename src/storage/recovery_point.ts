@@ -153,10 +153,11 @@ export class RecoveryPointFile {
   ): Promise<{ readonly file: RecoveryPointFile; readonly point: RecoveryPoint | null }> {
     const file = await disk.open(`${directory}/${RECOVERY_POINT_FILE}`, "write");
     let newest: { sequence: number; point: RecoveryPoint } | null = null;
+    const buffer = new Uint8Array(SLOT_SPACING + SLOT_BYTES);
+    const bytes = buffer.subarray(0, await file.readAt(0, buffer));
     for (const slot of [0, 1]) {
-      const bytes = new Uint8Array(SLOT_BYTES);
-      const count = await file.readAt(slot * SLOT_SPACING, bytes);
-      const decoded = decodeSlot(bytes.subarray(0, count), slot, identity);
+      const at = slot * SLOT_SPACING;
+      const decoded = decodeSlot(bytes.subarray(at, at + SLOT_BYTES), slot, identity);
       if (decoded !== null && (newest === null || decoded.sequence > newest.sequence)) newest = decoded;
     }
     const opened = new RecoveryPointFile(file, identity, newest?.sequence ?? 0);

@@ -126,12 +126,20 @@ export class CompactionCheckpointFiles {
     this.#identity = identity;
   }
 
-  /** Loads the newer valid file. The checkpoint is empty if the log was never compacted or neither file is valid. */
-  static async load(disk: Disk, directory: string, identity: Uint8Array): Promise<CompactionCheckpointFiles> {
+  /**
+   * Loads the newer valid file. The checkpoint is empty if the log was never compacted or neither file is valid. `names`
+   * lists the directory, if the caller has that list.
+   */
+  static async load(
+    disk: Disk,
+    directory: string,
+    identity: Uint8Array,
+    names: readonly string[] = COMPACTION_CHECKPOINT_FILES,
+  ): Promise<CompactionCheckpointFiles> {
     const files = new CompactionCheckpointFiles(disk, directory, identity);
     const sequences: number[] = [];
     for (const name of COMPACTION_CHECKPOINT_FILES) {
-      const bytes = await readSmallFile(disk, `${directory}/${name}`, FILE_BYTES_MAX);
+      const bytes = names.includes(name) ? await readSmallFile(disk, `${directory}/${name}`, FILE_BYTES_MAX) : null;
       const decoded = bytes === null ? null : decodeCompactionCheckpoint(bytes, identity);
       sequences.push(decoded?.sequence ?? 0);
       if (decoded === null || decoded.sequence <= files.#sequence) continue;
@@ -142,10 +150,15 @@ export class CompactionCheckpointFiles {
     return files;
   }
 
-  /** Rewrites both files if they differ, so that corruption of the newer one cannot bring back the older contents. */
-  async repair(): Promise<void> {
-    if (this.#isCopyStale) await this.store(this.current);
+  /**
+   * Rewrites both files if they differ, so that corruption of the newer one cannot bring back the older contents. Returns
+   * whether it did.
+   */
+  async repair(): Promise<boolean> {
+    if (!this.#isCopyStale) return false;
+    await this.store(this.current);
     this.#isCopyStale = false;
+    return true;
   }
 
   /**

@@ -26,7 +26,7 @@ import {
   snapshotFileName,
 } from "./segment_file_name.ts";
 
-const LOG_SNAPSHOT_FILE = "log-snapshot";
+export const LOG_SNAPSHOT_FILE = "log-snapshot";
 
 export interface LogLocation {
   readonly disk: Disk;

@@ -25,19 +25,11 @@ export class ProducerSnapshots {
   /** The log bytes above the latest snapshot, which crash recovery must replay. */
   bytesAbove = 0;
 
-  private constructor(disk: Disk, directory: string, offsets: Offset[]) {
+  /** `names` lists the directory. */
+  constructor(disk: Disk, directory: string, names: readonly string[]) {
     this.#disk = disk;
     this.#directory = directory;
-    this.#offsets = offsets;
-  }
-
-  static async open(disk: Disk, directory: string): Promise<ProducerSnapshots> {
-    const offsets: Offset[] = [];
-    for (const name of await disk.list(directory)) {
-      const offset = parseSnapshotFileName(name);
-      if (offset !== null) offsets.push(offset);
-    }
-    return new ProducerSnapshots(disk, directory, offsets.sort((left, right) => left - right));
+    this.#offsets = names.flatMap((name) => parseSnapshotFileName(name) ?? []).sort((left, right) => left - right);
   }
 
   /** The offset of the latest snapshot, or null. */

@@ -23,7 +23,7 @@ import { hasCorruptEpoch } from "../voters_batch.ts";
 import { checkSegmentEnd } from "./check_segment.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
-import { finishReset, type LogLocation } from "./create_log.ts";
+import { finishReset, LOG_SNAPSHOT_FILE, type LogLocation } from "./create_log.ts";
 import { rewriteRange } from "../file_io.ts";
 import { type ScanEnd, scanSegment } from "./scan_segment.ts";
 import { type ReplayStart, Segment } from "./segment.ts";
@@ -48,9 +48,15 @@ export async function recoverSegments(
 ): Promise<{ readonly recovered: RecoveredSegments; readonly report: RecoveryReport }> {
   const { disk, directory } = location;
   await location.journal?.ensureReplayed(directory);
-  await finishReset(location);
-  const compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, location.identity);
-  const segments = await scanDirectory(disk, directory, compactionCheckpoint);
+  // With thousands of logs, startup time depends on the number of file operations, so the steps share one listing.
+  let names = await disk.list(directory);
+  if (names.includes(LOG_SNAPSHOT_FILE)) {
+    await finishReset(location);
+    names = await disk.list(directory);
+  }
+  const compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, location.identity, names);
+  if (await recoverSwap(disk, directory, names, compactionCheckpoint)) names = await disk.list(directory);
+  const segments = await scanDirectory(disk, directory, names, compactionCheckpoint);
   // The process may have been killed before the last sync of a reset. A power loss would then repeat the reset.
   if (segments[0]?.sizeBytes === 0 && segments[0].baseOffset > 0) await disk.syncDirectory(directory);
   const { file: recoveryPointFile, point } = await RecoveryPointFile.open(disk, directory, location.identity);
@@ -58,7 +64,7 @@ export async function recoverSegments(
   try {
     const recovery = new SegmentRecovery(location, settings, segments, recoveryPointFile, point);
     const report = await recovery.run();
-    const snapshots = await ProducerSnapshots.open(disk, directory);
+    const snapshots = new ProducerSnapshots(disk, directory, names);
     const { epochs, startOffset, point: recoveryPoint } = recovery;
     const recovered = {
       ...location,
@@ -435,16 +441,15 @@ class SegmentRecovery {
 }
 
 /**
- * Returns the segments of a directory, sorted by base offset. Deletes files that a crash left incomplete, completes or
- * rolls back an interrupted compaction swap, and marks the compacted segments.
+ * Returns the segments of a directory, sorted by base offset. Deletes files that a crash left incomplete, and marks the
+ * compacted segments. `names` lists the directory.
  */
 async function scanDirectory(
   disk: Disk,
   directory: string,
+  names: readonly string[],
   checkpoint: CompactionCheckpointFiles,
 ): Promise<Segment[]> {
-  await recoverSwap(disk, directory, checkpoint);
-  const names = await disk.list(directory);
   const bases = new Set<Offset>();
   for (const name of names) {
     const parsed = parseSegmentFileName(name);

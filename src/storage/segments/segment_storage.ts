@@ -451,7 +451,7 @@ export class SegmentStorage implements LogStorage {
     await this.#pointFile.close();
     this.#pointFile = file;
     this.#point = point;
-    this.#snapshots = await ProducerSnapshots.open(disk, directory);
+    this.#snapshots = new ProducerSnapshots(disk, directory, await disk.list(directory));
     this.compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, identity);
     this.epochs = epochs;
     this.#storedEpochs = this.#epochsBelow(point.endOffset).text;

@@ -117,14 +117,17 @@ async function removeSources(disk: Disk, directory: string, bases: readonly Offs
   await disk.syncDirectory(directory);
 }
 
-/** At startup, completes the swaps that the checkpoint lists and deletes all other temporary compaction files. */
+/**
+ * At startup, completes the swaps that the checkpoint lists and deletes all other temporary compaction files. `names`
+ * lists the directory. Returns true if that listing may be outdated afterwards.
+ */
 export async function recoverSwap(
   disk: Disk,
   directory: string,
+  names: readonly string[],
   checkpoint: CompactionCheckpointFiles,
-): Promise<void> {
-  await checkpoint.repair();
-  const names = await disk.list(directory);
+): Promise<boolean> {
+  const isRepaired = await checkpoint.repair();
   const bases = names.map(parseSegmentFileName).filter((parsed) => parsed?.kind === "log").map((parsed) =>
     parsed!.baseOffset
   );
@@ -140,6 +143,7 @@ export async function recoverSwap(
       await disk.syncDirectory(directory);
     } else await disk.remove(path);
   }
+  return isRepaired || names.some((name) => parseCompactedFileName(name) !== null);
 }
 
 function inside(bases: readonly Offset[], { baseOffset, endOffset }: CompactedSegment): Offset[] {
