@@ -56,10 +56,13 @@ function list(): void {
   for (const { name, summary } of WORKLOADS) console.log(`  ${name.padEnd(18)} ${summary}`);
 }
 
-async function runWorkload(workload: Workload, machine: Machine, options: BenchArguments): Promise<Measurement[]> {
+async function runWorkload(
+  workload: Workload,
+  directory: string,
+  machine: Machine,
+  options: BenchArguments,
+): Promise<Measurement[]> {
   const { isSmoke, isShort, baselinePath } = options;
-  await mkdir(`${ROOT}.bench`, { recursive: true });
-  const directory = await mkdtemp(`${ROOT}.bench/${workload.name}-`);
   const showsProgress = process.stderr.isTTY === true;
   const progress = (text: string) => {
     if (showsProgress) process.stderr.write(`\r\x1b[K${text === "" ? "" : `... ${workload.name} ${text}`}`);
@@ -79,7 +82,6 @@ async function runWorkload(workload: Workload, machine: Machine, options: BenchA
     return await workload.run(context);
   } finally {
     progress("");
-    await rm(directory, { recursive: true, force: true });
   }
 }
 
@@ -87,7 +89,11 @@ async function runAll(options: BenchArguments): Promise<void> {
   const machine = describeMachine((await currentPlatform()).runtime);
   const measurements: Measurement[] = [];
   for (const workload of WORKLOADS.filter(({ name }) => options.workloads.includes(name))) {
-    const measured = await runWorkload(workload, machine, options);
+    await mkdir(`${ROOT}.bench`, { recursive: true });
+    const directory = await mkdtemp(`${ROOT}.bench/${workload.name}-`);
+    // Removing the files can take minutes, so it happens after the results are stored.
+    await using _files = { [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
+    const measured = await runWorkload(workload, directory, machine, options);
     // Targets are meaningless at smoke size.
     const found = options.isSmoke ? measured.map((figure) => ({ ...figure, target: "" })) : measured;
     measurements.push(...found);

@@ -98,19 +98,20 @@ async function compare(context: BenchContext): Promise<Measurement[]> {
   }
   const samples = systems.map((): Samples => new Map());
   for (let pass = 0; pass < (isShort ? SHORT : FULL).passes; pass++) {
+    // Once per pass, because removing thousands of files takes long and slows down the disk.
+    await rm(`${directory}/data`, { recursive: true, force: true });
     for (const setup of SETUPS) {
       for (const [at, system] of systems.entries()) {
         // A short run needs the baseline only for the flushes and the latency.
         const isReduced = isShort && system.prefix === "baseline_";
         if (isReduced && setup.nodes === 1) continue;
-        const data = `${directory}/data`;
-        await mkdir(data);
+        const data = `${directory}/data/${setup.nodes}-${at}`;
+        await mkdir(data, { recursive: true });
         context.progress(`pass ${pass + 1}, ${setup.nodes} nodes, ${system.name}`);
         {
           await using cluster = await system.start({ ...context, directory: data }, setup.nodes);
           await measure(context, cluster, isReduced ? { ...setup, partitionCounts: [300] } : setup, samples[at]!);
         }
-        await rm(data, { recursive: true });
         // Write back dirty pages now, so that the next system's fsyncs do not wait for them.
         await outputOf("sync", []);
       }

@@ -1,7 +1,7 @@
 /**
  * `shutdown`: the time from SIGTERM to exit of one node with 9,900 partitions that each have one record, and the time until
  * it is ready again. The records are written just before the signal, so the shutdown must sync their segments.
- * A short run has 3,000 partitions.
+ * A short run has 900 partitions.
  */
 import { mkdir } from "node:fs/promises";
 import { KafkaConnection } from "../kafka_connection.ts";
@@ -15,7 +15,7 @@ import { type BenchContext, withBaseline, withoutBaseline, type Workload } from 
 const WORKLOAD = "shutdown";
 /** Several topics, because creating 9,900 partitions in one request can exceed its timeout. */
 const FULL = { topics: 33, partitions: 300 };
-const SHORT = { topics: 10, partitions: 300 };
+const SHORT = { topics: 3, partitions: 300 };
 const SMOKE = { topics: 1, partitions: 2 };
 const ROUNDS = 3;
 /** The default timeout would end a slow shutdown early and hide its duration. */
