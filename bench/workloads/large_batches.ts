@@ -48,21 +48,25 @@ export const largeBatches: Workload = {
 async function measure(context: BenchContext, setup: typeof SETUPS[number]): Promise<Measurement> {
   const { directory, baselinePath, isShort } = context;
   const [rounds, roundMs] = isShort ? [3, 1_000] : [5, 2_000];
-  await using _ours = await start(context, setup, null);
+  await using ours = await start(context, setup, null);
   await using baseline = baselinePath === null ? null : await start(context, setup, baselinePath);
-  const load = (build: string) => async () => {
-    const args = ["kafka", `${directory}/${build}/plan`, String(IN_FLIGHT), String(roundMs)];
-    const [batches, failed] = (await outputOf(`${directory}/load`, args)).split(" ").map(Number);
-    if (failed !== 0) throw new Error(`${failed} Produce requests failed`);
-    return batches! * setup.records * RECORD_BYTES / roundMs / 1_000;
+  const load = (cluster: Cluster) => async () => {
+    // A round with failed requests, which a leader change causes, is repeated up to four times.
+    for (let attempt = 1;; attempt++) {
+      await writeFile(`${directory}/plan`, await loadPlan(cluster, 1));
+      const args = ["kafka", `${directory}/plan`, String(IN_FLIGHT), String(roundMs)];
+      const [batches, failed] = (await outputOf(`${directory}/load`, args)).split(" ").map(Number);
+      if (failed === 0) return batches! * setup.records * RECORD_BYTES / roundMs / 1_000;
+      if (attempt === 5) throw new Error(`${failed} Produce requests failed`);
+    }
   };
-  const [values, baselines] = await measureInterleaved(rounds, (baseline ? ["ours", "baseline"] : ["ours"]).map(load));
+  const [values, baselines] = await measureInterleaved(rounds, (baseline ? [ours, baseline] : [ours]).map(load));
   const named = { workload: WORKLOAD, figure: `${setup.name}_mb_per_s`, unit: "MB/s" };
   if (baselines === undefined) return withoutBaseline(named, median(values!));
   return withBaseline({ ...named, beside: "baseline build" }, comparisonOf(baselines, values!));
 }
 
-/** Starts a build with one partition, and writes its load plan. */
+/** Starts a build and creates a topic with one partition. */
 async function start(context: BenchContext, setup: typeof SETUPS[number], binaryPath: string | null): Promise<Cluster> {
   const directory = `${context.directory}/${binaryPath === null ? "ours" : "baseline"}`;
   await mkdir(directory);
@@ -70,7 +74,6 @@ async function start(context: BenchContext, setup: typeof SETUPS[number], binary
   const cluster = await sentinelCluster({ ...context, directory }, setup.nodes, binaryPath, batch);
   try {
     await cluster.create(1);
-    await writeFile(`${directory}/plan`, await loadPlan(cluster, 1));
   } catch (thrown) {
     await cluster[Symbol.asyncDispose]();
     throw thrown;
