@@ -49,6 +49,7 @@ export interface Partition {
   readonly isr: readonly number[];
   readonly start: number;
   readonly highWatermark: number;
+  readonly lastStable?: number;
   readonly bytes: number;
   readonly offline?: string;
   readonly corruption?: string;

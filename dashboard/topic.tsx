@@ -122,7 +122,9 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
             title: "High watermark",
             isNumber: true,
             sortKey: ({ highWatermark }) => highWatermark,
-            render: ({ highWatermark }) => formatInteger(highWatermark),
+            render: ({ highWatermark, lastStable }) =>
+              formatInteger(highWatermark) +
+              (lastStable === undefined ? "" : ` (open transaction at ${formatInteger(lastStable)})`),
           },
           { title: "Size", isNumber: true, sortKey: ({ bytes }) => bytes, render: ({ bytes }) => formatBytes(bytes) },
           { title: "Leader", isNumber: true, isOptional: true, render: ({ leader }) => leader < 0 ? "–" : leader },

@@ -115,12 +115,11 @@ async function compactOnce(
   const settings = { ...LOG_SETTINGS, segmentBytes: Math.ceil(sizeBytes / 4), compaction: COMPACTION };
   const { log } = await openLog(platform, `${directory}/${name}`, settings);
   await fill(log, sizeBytes);
-  const dirtyBytes =
-    (await log.compaction.need({ nowMs: 0, upTo: log.endOffset, abortedTransactions: [] }))!.dirtyBytes;
+  const dirtyBytes = (await log.compaction.need({ nowMs: 0, upTo: log.endOffset }))!.dirtyBytes;
   const watch = { isDone: false };
   const watched = Promise.all([watchLoop(watch, pauses), appendConcurrently(log, watch, waits)]);
   const startMs = platform.clock.monotonicMs();
-  const bounds = { nowMs: 0, upTo: log.endOffset, abortedTransactions: [] };
+  const bounds = { nowMs: 0, upTo: log.endOffset };
   await log.compaction.compact(bounds, { compression: platform.compression, seed: [1, 2] });
   const elapsedMs = platform.clock.monotonicMs() - startMs;
   watch.isDone = true;

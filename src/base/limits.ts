@@ -452,6 +452,9 @@ export const LIMITS = {
   scannedOutcomesMax: 2_048,
   /** Bytes per read of such a scan. */
   outcomeScanBytes: 256 * KIB,
+  /** How long deleting records waits for open transactions among them: by default, and at most for a Kafka client. */
+  deleteRecordsWaitMs: 2_000,
+  deleteRecordsWaitMsMax: 60_000,
   /** Log bytes between producer snapshots. After a crash, startup replays the log from the last snapshot. */
   producerSnapshotBytesMax: 128 * MIB,
   /**

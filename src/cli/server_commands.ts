@@ -10,6 +10,8 @@ import { MetadataPush } from "../server/metadata_push.ts";
 import { type ServerHooks, startServer, type StartStep } from "../server/server.ts";
 import { dumpJournal } from "../storage/segments/dump_journal.ts";
 import { JOURNAL_FILE } from "../storage/segments/journal_format.ts";
+import type { RecordBatch } from "../records/record_batch.ts";
+import { isTrimmedGap, markerOutcome } from "../records/transaction_marker.ts";
 import { dumpSegment } from "../storage/segments/dump_segment.ts";
 import { verifySharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import type { Finding } from "../storage/scrub.ts";
@@ -72,6 +74,14 @@ function serverHooks(hooks: StartHooks): ServerHooks {
   };
 }
 
+function describeTransaction(batch: RecordBatch): string {
+  if (!batch.isTransactional) return "";
+  if (isTrimmedGap(batch)) return " trimmed (aborts open transactions)";
+  const outcome = markerOutcome(batch);
+  return ` transactional producerId: ${batch.producerId} producerEpoch: ${batch.producerEpoch}` +
+    (outcome === null ? "" : ` marker: ${outcome}`);
+}
+
 const logTools: LogTools = {
   async dumpSegment(disk, path, onLine) {
     if (`/${path}`.endsWith(`/${JOURNAL_FILE}`)) return await dumpJournal(disk, path, onLine);
@@ -80,9 +90,7 @@ const logTools: LogTools = {
         onLine(
           `position: ${position} offsets: ${batch.baseOffset}-${batch.lastOffset} records: ${batch.recordCount} ` +
             `bytes: ${batch.sizeBytes} epoch: ${batch.leaderEpoch} codec: ${batch.codec} ` +
-            `maxTimestamp: ${batch.maxTimestamp}${batch.isControl ? " control" : ""}${
-              batch.isTransactional ? " transactional" : ""
-            }`,
+            `maxTimestamp: ${batch.maxTimestamp}${batch.isControl ? " control" : ""}${describeTransaction(batch)}`,
         ),
     });
     if (end.error === null) return true;

@@ -175,8 +175,9 @@ function describe({ output }: CommandContext, topic: DescribeTopicReply): void {
     output.line(`    partition=${partition} leader=${leader} replicas=[${replicas.join(" ")}] isr=[${isr.join(" ")}]`);
   }
   output.line("Offsets:");
-  for (const { partition, start, end, highWatermark, bytes, offline, corruption } of topic.partitions) {
-    const state = (offline === undefined ? "" : ` offline=${JSON.stringify(offline)}`) +
+  for (const { partition, start, end, highWatermark, lastStable, bytes, offline, corruption } of topic.partitions) {
+    const state = (lastStable === undefined ? "" : ` last-stable=${lastStable}`) +
+      (offline === undefined ? "" : ` offline=${JSON.stringify(offline)}`) +
       (corruption === undefined ? "" : ` corruption=${JSON.stringify(corruption)}`);
     output.line(
       `    partition=${partition} start=${start} end=${end} high-watermark=${highWatermark} bytes=${bytes}${state}`,

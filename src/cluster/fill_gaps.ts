@@ -2,6 +2,7 @@ import type { Epoch, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { gapBatch } from "../records/rebuild_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import { isTrimmedGap } from "../records/transaction_marker.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { KnownBatch } from "../storage/producer_states.ts";
 import { buildVotersBatch } from "../storage/voters_batch.ts";
@@ -10,6 +11,11 @@ import { buildVotersBatch } from "../storage/voters_batch.ts";
  * Makes the batches read from offset `from` contiguous, so that a follower can append them. Offset ranges removed by
  * trimming or compaction are filled with empty batches. Each filler covers a single epoch, so log matching still works
  * inside a gap. The fillers also carry the voter sets and the producers' last batches that were in the gap.
+ *
+ * A trimmed range may have contained the marker of a transaction that is open on the follower, whose last stable offset
+ * would then never advance. Fillers below the log start offset are therefore flagged, and abort every open transaction.
+ * The real outcome is unknown, but the affected records have been deleted, and must stay hidden if the follower crashes
+ * before its own trim is durable. Compaction removes no marker that a follower still needs.
  */
 export function fillGaps(log: PartitionLog, from: Offset, batches: readonly RecordBatch[]): readonly RecordBatch[] {
   const first = batches[0];
@@ -17,13 +23,14 @@ export function fillGaps(log: PartitionLog, from: Offset, batches: readonly Reco
   const filled: RecordBatch[] = [];
   const known = log.producers.batchesWithin(from, batches.at(-1)?.endOffset ?? log.startOffset);
   let nextOffset = from;
-  const fillTo = (to: Offset, maxTimestamp: number): void =>
-    fill(log, { from: nextOffset, to, maxTimestamp }, known, filled);
+  const fillTo = (to: Offset, maxTimestamp: number, trimmedTo = log.startOffset): void =>
+    fill(log, { from: nextOffset, to, maxTimestamp, trimmedTo }, known, filled);
   for (const batch of batches) {
     if (batch.baseOffset > nextOffset) fillTo(batch.baseOffset, batch.maxTimestamp);
     // The follower's log can end in the middle of a range that is a single empty batch here.
-    if (batch.baseOffset < nextOffset && batch.recordCount === 0) fillTo(batch.endOffset, batch.maxTimestamp);
-    else filled.push(batch);
+    if (batch.baseOffset < nextOffset && batch.recordCount === 0) {
+      fillTo(batch.endOffset, batch.maxTimestamp, isTrimmedGap(batch) ? batch.endOffset : log.startOffset);
+    } else filled.push(batch);
     nextOffset = batch.endOffset;
   }
   if (first === undefined && nextOffset < log.startOffset) fillTo(log.startOffset, -1);
@@ -38,6 +45,8 @@ interface Gap {
   readonly from: Offset;
   readonly to: Offset;
   readonly maxTimestamp: number;
+  /** The offsets below it were trimmed, not compacted. */
+  readonly trimmedTo: Offset;
 }
 
 /**
@@ -45,7 +54,7 @@ interface Gap {
  */
 function fill(
   log: PartitionLog,
-  { from, to, maxTimestamp }: Gap,
+  { from, to, maxTimestamp, trimmedTo }: Gap,
   producers: readonly KnownBatch[],
   into: RecordBatch[],
 ): void {
@@ -54,6 +63,7 @@ function fill(
   const ends = [
     ...log.epochs.starts.map(({ startOffset }) => startOffset),
     ...voterSets.flatMap(({ endOffset }) => [endOffset - 1, endOffset]),
+    trimmedTo,
     to,
   ].sort((one, other) => one - other);
   let baseOffset = from;
@@ -63,7 +73,8 @@ function fill(
       const endOffset = Math.min(untilOffset, ends.find((end) => end > baseOffset)!);
       const leaderEpoch = epochAt(log, baseOffset);
       const set = baseOffset === endOffset - 1 ? voterSets.find((each) => each.endOffset === endOffset) : undefined;
-      if (set === undefined) into.push(gapBatch({ baseOffset, endOffset, leaderEpoch }, maxTimestamp));
+      const flag = endOffset <= trimmedTo ? "trimmed" : null;
+      if (set === undefined) into.push(gapBatch({ baseOffset, endOffset, leaderEpoch }, maxTimestamp, flag));
       else {
         const batch = buildVotersBatch(set.voters, maxTimestamp, leaderEpoch);
         batch.stamp(baseOffset, leaderEpoch);

@@ -10,6 +10,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import { isIn } from "../raft/quorum.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import type { OmittedBytes } from "../storage/committed_reader.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import type { LogListener } from "../storage/log_listener.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
@@ -134,6 +135,10 @@ export class LocalReplica implements Replica, LogListener {
 
   get visibleLastStableOffset(): Offset {
     return this.#visibleEnd(this.#log.lastStableOffset);
+  }
+
+  get nonTransactionalEnd(): Offset {
+    return this.#log.producers.transactions.nonTransactionalEnd(this.#log.committedOffset);
   }
 
   get visibleEndOffset(): Offset {
@@ -322,6 +327,20 @@ export class LocalReplica implements Replica, LogListener {
     return read.catch((thrown) => from < this.localStartOffset ? this.read(from, maxBytes) : Promise.reject(thrown));
   }
 
+  readCommitted(from: Offset, maxBytes: number, counter?: OmittedBytes): RecordBatch[] | Promise<RecordBatch[]> {
+    if (this.#closed !== null) throw this.#closed;
+    const isTiered = this.#settings.bucket !== undefined;
+    if (isTiered && from < this.localStartOffset) {
+      return this.#requireRemoteLog().readCommitted(from, maxBytes, counter);
+    }
+    if (from < this.startOffset) throw outOfRange(this, from);
+    const read = this.#log.committed.read(from, maxBytes, counter);
+    if (!isTiered || Array.isArray(read)) return read;
+    return read.catch((thrown) =>
+      from < this.localStartOffset ? this.readCommitted(from, maxBytes, counter) : Promise.reject(thrown)
+    );
+  }
+
   async batchForTimestamp(timestamp: TimestampMs, from = this.startOffset): Promise<RecordBatch | null> {
     if (this.#closed !== null) throw this.#closed;
     if (this.remote !== null) return await this.remote.batchForTimestamp(timestamp, from);
@@ -354,6 +373,8 @@ export class LocalReplica implements Replica, LogListener {
   }
 
   trimBefore(offset: Offset): Promise<void> {
+    // A replica that is reset or restored learns nothing about transactions below the log start offset.
+    if (offset > this.lastStableOffset) return Promise.reject(outOfRange(this, offset));
     return this.#settings.bucket === undefined
       ? this.trimLocalBefore(offset)
       : this.#requireRemoteLog().trimBefore(offset);
@@ -525,12 +546,11 @@ export class LocalReplica implements Replica, LogListener {
     for (const listener of [...this.onRole]) listener();
   }
 
-  /** Without transactions, the last stable offset equals the high watermark. */
   #compactionBounds(nowMs: TimestampMs): CompactionBounds {
     const tombstonesBelow = this.#policy.beginCompaction?.() ?? Infinity;
     // Above the written offset the files may still hold records that a truncation or a reset is about to remove.
-    const upTo = Math.min(this.#log.committedOffset, this.#log.writtenOffset);
-    return { nowMs, upTo, abortedTransactions: [], tombstonesBelow };
+    const upTo = Math.min(this.#log.lastStableOffset, this.#log.writtenOffset);
+    return { nowMs, upTo, tombstonesBelow };
   }
 
   /** Returns the stored batch that this batch duplicates, or null if it should be appended. */

@@ -41,6 +41,10 @@ abstract class ReplicaWithoutLog implements Replica {
     throw this.rejection;
   }
 
+  readCommitted(): RecordBatch[] {
+    throw this.rejection;
+  }
+
   batchForTimestamp(): Promise<RecordBatch | null> {
     return Promise.reject(this.rejection);
   }

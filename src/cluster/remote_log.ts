@@ -3,6 +3,7 @@
  */
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import type { OmittedBytes } from "../storage/committed_reader.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { SegmentStorage } from "../storage/segments/segment_storage.ts";
 import type { LocalReplica } from "./local_replica.ts";
@@ -20,8 +21,9 @@ export interface RemoteLog {
   readonly localStartOffset: Offset;
   /** Resolves when `startOffset` is known. Returns null if it already is. */
   whenKnown(): Promise<void> | null;
-  /** The next three methods work like those of `Replica`, for offsets in the remote log. */
+  /** The next four methods work like those of `Replica`, for offsets in the remote log. */
   read(from: Offset, maxBytes: number): Promise<RecordBatch[]>;
+  readCommitted(from: Offset, maxBytes: number, counter?: OmittedBytes): Promise<RecordBatch[]>;
   epochAt(offset: Offset): Epoch;
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null;
   /** The maximum timestamp of the segment that contains `offset`, or null if unknown. Makes no object store request. */

@@ -11,6 +11,7 @@ import {
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import type { Durability, PartitionMembers } from "./commit_policy.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import type { OmittedBytes } from "../storage/committed_reader.ts";
 import type { CompactionNeed, CompactionResult, CompactionTools } from "../storage/log_compaction.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
@@ -95,6 +96,11 @@ export interface Replica {
   readonly lastStableOffset: Offset;
   /** `lastStableOffset` without the Raft control batches directly below it. */
   readonly visibleLastStableOffset: Offset;
+  /**
+   * The end of the last non-transactional data batch between `lastStableOffset` and `highWatermark`: such records are
+   * acknowledged, but an open transaction keeps committed reads from reaching them. Otherwise at most `lastStableOffset`.
+   */
+  readonly nonTransactionalEnd?: Offset;
   /** `endOffset` without trailing Raft control batches. */
   readonly visibleEndOffset: Offset;
   readonly epoch: Epoch;
@@ -142,6 +148,11 @@ export interface Replica {
    */
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]>;
   /**
+   * Like `read`, but stops at `lastStableOffset` and omits aborted batches; see `omitAborted`. `maxBytes` applies before
+   * they are omitted. From `lastStableOffset` to `endOffset` it returns nothing.
+   */
+  readCommitted(from: Offset, maxBytes: number, counter?: OmittedBytes): RecordBatch[] | Promise<RecordBatch[]>;
+  /**
    * An upper bound on the bytes that a read from `from` returns now. Infinity if that exceeds `bytesMax` or is unknown
    * without a disk read.
    */
@@ -169,6 +180,7 @@ export interface Replica {
   openTransaction(producerId: ProducerId): OpenTransaction | null;
   /** All such transactions, oldest first, even those whose producer has expired. */
   openTransactions(): readonly OpenTransaction[];
+  /** Fails with `offset_out_of_range` above `lastStableOffset`. */
   trimBefore(offset: Offset): Promise<void>;
   applyRetention(nowMs: TimestampMs, retainedFrom?: Offset): Promise<number>;
   /** Absent or null if the replica cannot be compacted. */
@@ -230,12 +242,13 @@ export function notLeader({ topic, partition, leader }: Replica): SentinelError 
   return new SentinelError("not_leader", `The leader of ${name} is node ${leader}`, { details: { leader } });
 }
 
-/** The error for an offset that is outside the partition's log. */
+/** The error for an offset that is outside the partition's log. `tail` is where committed reads end. */
 export function outOfRange(replica: Replica, offset: Offset): SentinelError {
   const { topic, partition, startOffset, visibleHighWatermark: highWatermark } = replica;
   const detail = `Offset ${offset} is out of range for ${partitionName(topic, partition)}: ` +
     `the log start offset is ${startOffset} and the high watermark is ${highWatermark}`;
-  return new SentinelError("offset_out_of_range", detail, { details: { earliest: startOffset, tail: highWatermark } });
+  const details = { earliest: startOffset, tail: replica.visibleLastStableOffset };
+  return new SentinelError("offset_out_of_range", detail, { details });
 }
 
 /**

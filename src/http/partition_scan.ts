@@ -143,7 +143,7 @@ export class PartitionScan {
     if (error === undefined) {
       for (const batch of batches) {
         this.readBytes += batch.sizeBytes;
-        this.readRecords += batch.recordCount;
+        if (!batch.isControl) this.readRecords += batch.recordCount;
       }
       return batches;
     }

@@ -156,7 +156,9 @@ const readQueryShape = {
   wait: integerText(0, LIMITS.httpWaitSecondsMax).optional().describe(
     "Seconds to wait if no record is available. For a stream, the idle timeout, which is unlimited by default",
   ),
-  isolation: z.enum(["committed", "uncommitted"]).default("committed"),
+  isolation: z.enum(["committed"]).default("committed").describe(
+    "Records of open and aborted transactions are never returned. Only Kafka clients can read them",
+  ),
   clamp: z.enum(["true", "false"]).default("false").describe(
     "If the offset is out of range, read from the nearest valid offset",
   ),
@@ -290,6 +292,7 @@ export const topicSchema = z.lazy(() =>
       start: offset,
       end: offset,
       highWatermark: offset,
+      lastStable: offset.optional().describe("Present while a transaction is open: reads end at this offset"),
       bytes: z.number().int(),
       offline: z.string().optional(),
       corruption: z.string().optional().describe("Corruption found by the scrubber. Intact data is still served"),

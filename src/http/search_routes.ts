@@ -114,7 +114,9 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   if (records.length > 0) app.broker.security.authorize("read", "topic", description.name);
   for (const { problem } of scans) if (problem !== null) problems.push(problem);
   if (records.length === 0 && problems.length === searched.length && problems.length > 0) throw problems[0]!;
-  const ends = new Map(searched.map(({ partition, highWatermark }) => [partition, highWatermark]));
+  const ends = new Map(
+    searched.map(({ partition, highWatermark, lastStable }) => [partition, lastStable ?? highWatermark]),
+  );
   return respond(exchange, 200, {
     records: records.map((found) => encodeMatch(found, exchange)),
     ...(hasMore ? { before: cursorText(description, query, positions) } : {}),
@@ -155,7 +157,7 @@ function partitionsOf(
 async function boundsOf(
   app: HttpAppContext,
   topic: string,
-  { partition, start, highWatermark }: PartitionState,
+  { partition, start, highWatermark, lastStable = highWatermark }: PartitionState,
   { from, to }: SearchQuery,
 ): Promise<{ readonly from: Offset; readonly to: Offset }> {
   const offsetOf = async (position: string): Promise<Offset> =>
@@ -164,7 +166,7 @@ async function boundsOf(
       : Number(position);
   return {
     from: from === undefined ? start : Math.max(start, await offsetOf(from)),
-    to: to === undefined ? highWatermark : Math.min(highWatermark, await offsetOf(to)),
+    to: to === undefined ? lastStable : Math.min(lastStable, await offsetOf(to)),
   };
 }
 

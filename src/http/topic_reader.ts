@@ -205,7 +205,7 @@ export class TopicReader {
         problems.push(this.#problemOf(part, part.error));
         continue;
       }
-      tails.set(part.partition, part.highWatermark);
+      tails.set(part.partition, part.lastStable);
       sources.push(new FetchedRecords(part, this.#app, options.to));
     }
     const records: PageRecord[] = [];
@@ -255,11 +255,11 @@ export function assertReadable({ limits }: HttpAppContext, topic: string, partit
   );
 }
 
-/** The log start offset and high watermark, taken from the error details if they are present. */
+/** The log start offset and last stable offset, taken from the error details if they are present. */
 function endsOf(part: FetchedPartition, error: SentinelError): { readonly earliest: Offset; readonly tail: Offset } {
   const { earliest, tail } = error.details;
   return {
     earliest: typeof earliest === "number" ? earliest : part.logStart,
-    tail: typeof tail === "number" ? tail : part.highWatermark,
+    tail: typeof tail === "number" ? tail : part.lastStable,
   };
 }

@@ -183,7 +183,7 @@ function encodeTopic({ name, topicId, config, partitions }: TopicWithState): Cbo
     topicId,
     config: { ...config },
     partitions: partitions.map((
-      { partition, leader, epoch, replicas, isr, start, end, highWatermark, bytes, offline, damaged },
+      { partition, leader, epoch, replicas, isr, start, end, highWatermark, lastStable, bytes, offline, damaged },
     ) => ({
       partition,
       leader: leader ?? -1,
@@ -193,6 +193,7 @@ function encodeTopic({ name, topicId, config, partitions }: TopicWithState): Cbo
       start,
       end,
       highWatermark,
+      ...(lastStable === undefined ? {} : { lastStable }),
       bytes,
       ...(offline === undefined ? {} : { offline }),
       ...(damaged === undefined ? {} : { corruption: damaged }),

@@ -49,6 +49,7 @@ export function describeReplicas(topic: Topic): PartitionState[] {
     start: replica.startOffset,
     end: replica.visibleEndOffset,
     highWatermark: replica.visibleHighWatermark,
+    ...lastStableOf(replica),
     bytes: replica.sizeBytes,
     ...offlineOf(replica),
     ...corruptionOf(replica, withoutDirectories),
@@ -86,6 +87,11 @@ function quorumProblemOf({ quorumProblem, isSuspect, sizeBytes }: Replica): stri
   if (quorumProblem === "disk_full") return "its disk is full";
   if (quorumProblem === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
   return isSuspect === true ? "suspect: it may have lost acknowledged records, and its vote does not count" : null;
+}
+
+function lastStableOf(replica: Replica): Pick<PartitionState, "lastStable"> {
+  const lastStable = replica.visibleLastStableOffset;
+  return lastStable < replica.visibleHighWatermark ? { lastStable } : {};
 }
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {

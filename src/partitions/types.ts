@@ -97,7 +97,13 @@ export interface ProducerDescription {
   readonly transactionStart?: Offset;
 }
 
-/** Where a fetch starts in one partition. */
+/**
+ * Kafka's `isolation.level`. A committed read stops at the last stable offset and omits aborted records. An uncommitted
+ * read returns everything below the high watermark.
+ */
+export type Isolation = "committed" | "uncommitted";
+
+/** Where a fetch starts in one partition. `latest` is where reads of its isolation level end. */
 export type StartOffset = Offset | "earliest" | "latest";
 
 export interface FetchPartition {
@@ -118,6 +124,8 @@ export interface FetchRequest {
   /** Set by the dispatcher. Owns the fetch while it waits. See `FairShare`. */
   readonly owner?: string;
   readonly partitions: readonly FetchPartition[];
+  /** Default: `committed`. Only Kafka clients can choose. */
+  readonly isolation?: Isolation;
   /**
    * Set if the client reads all partitions of one topic, to the count that it knows. The wait ends if the topic has
    * more.
@@ -163,7 +171,7 @@ export type MemoryReservation = Pending<number>;
 
 /**
  * One partition of a fetch response. It has only complete batches, and the first contains `offset` unless that is the
- * log end.
+ * log end or an aborted record.
  */
 export interface FetchedPartition {
   readonly topic: string;
@@ -235,6 +243,8 @@ export interface PartitionState {
   /** Log end offset, including uncommitted records. */
   readonly end: Offset;
   readonly highWatermark: Offset;
+  /** The last stable offset, where committed reads end. Absent unless an open transaction keeps it below `highWatermark`. */
+  readonly lastStable?: Offset;
   /** The total size of the log's segments. */
   readonly bytes: number;
   /** A human-readable reason, if the replica is offline because of corruption or a storage failure. */

@@ -12,6 +12,7 @@ import type { RecordCursor } from "./record_cursor.ts";
 const CRC_START = 21;
 const MAGIC = 2;
 const CODEC_MASK = 7;
+const TRANSACTIONAL_BIT = 1 << 4;
 const DELETE_HORIZON_BIT = 1 << 6;
 const TIMESTAMP_NONE = -1;
 /** The most that a record can grow when the base timestamp changes, through its delta and length fields. */
@@ -69,16 +70,21 @@ export interface BatchProducer {
   readonly firstSequence: number;
 }
 
-/** Builds an empty batch that covers a range of offsets with no remaining records. */
+/**
+ * Builds an empty batch that covers a range of offsets with no remaining records. It can carry either a producer's state
+ * or, as the transactional bit, the fact that the range was trimmed (see `isTrimmedGap`).
+ */
 export function gapBatch(
   range: { readonly baseOffset: Offset; readonly endOffset: Offset; readonly leaderEpoch: Epoch },
   maxTimestamp: TimestampMs,
-  producer: BatchProducer | null = null,
+  carries: BatchProducer | "trimmed" | null = null,
 ): RecordBatch {
+  const producer = carries === "trimmed" ? null : carries;
   const bytes = new Uint8Array(BATCH_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
   view.setInt32(8, BATCH_HEADER_BYTES - BATCH_LENGTH_END);
   view.setInt8(16, MAGIC);
+  if (carries === "trimmed") view.setInt16(21, TRANSACTIONAL_BIT);
   view.setInt32(23, range.endOffset - range.baseOffset - 1);
   putInt64(bytes, 27, TIMESTAMP_NONE);
   putInt64(bytes, 35, maxTimestamp);

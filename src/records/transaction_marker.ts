@@ -35,6 +35,14 @@ export function buildMarkerBatch(marker: TransactionMarker, nowMs: TimestampMs):
   return buildRecordBatch([{ key, value, headers: [] }], options);
 }
 
+/** Builds an abort marker that takes the place of an aborted batch in a response, at the batch's last offset. */
+export function abortMarkerFor(batch: RecordBatch): RecordBatch {
+  const { producerId, producerEpoch, maxTimestamp, lastOffset, leaderEpoch } = batch;
+  const marker = buildMarkerBatch({ producerId, producerEpoch, outcome: "abort" }, Math.max(0, maxTimestamp));
+  marker.stamp(lastOffset, leaderEpoch);
+  return marker;
+}
+
 /** Returns null unless the batch is a marker. A marker that does not clearly say "commit" is an abort. */
 export function markerOutcome(batch: RecordBatch): TransactionOutcome | null {
   if (!batch.isControl || !batch.isTransactional) return null;

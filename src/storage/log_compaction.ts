@@ -3,16 +3,8 @@
  * latest record of each key. Offsets never change, so removed records leave gaps.
  */
 import type { HashSeed } from "../bytes/half_sip_hash.ts";
-import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
+import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { Compression } from "../platform/compression.ts";
-
-/** An aborted transaction. Compaction discards the producer's records in this offset range. */
-export interface AbortedTransaction {
-  readonly producerId: ProducerId;
-  readonly firstOffset: Offset;
-  /** The offset of the abort marker. */
-  readonly lastOffset: Offset;
-}
 
 /** Replica state that limits a compaction pass. */
 export interface CompactionBounds {
@@ -25,12 +17,10 @@ export interface CompactionBounds {
    */
   readonly upTo: Offset;
   /**
-   * Tombstones above this offset are retained, because another replica may have the record but not yet its tombstone.
-   * Default: no limit.
+   * Tombstones and transaction markers above this offset are retained, because another replica may have the record
+   * but not yet its tombstone or marker. Default: no limit.
    */
   readonly tombstonesBelow?: Offset;
-  /** The aborted transactions that end below `upTo` and may still have records in the log. */
-  readonly abortedTransactions: readonly AbortedTransaction[];
 }
 
 /** The dependencies and memory limits of a pass. */

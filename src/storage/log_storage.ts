@@ -14,6 +14,7 @@ import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import type { CommittedReader } from "./committed_reader.ts";
 import type { LogCompaction } from "./log_compaction.ts";
 import type { LeaderEpochs } from "./leader_epochs.ts";
 import type { LogSnapshot } from "./log_snapshot.ts";
@@ -89,6 +90,7 @@ export interface LogStorage {
 export interface OpenLog {
   readonly clock: Clock;
   readonly producers: ProducerStates;
+  readonly committed: Pick<CommittedReader, "isAborted" | "invalidate">;
   readonly failure: SentinelError | null;
   /** The number of times the log has been reset. */
   readonly resets: number;

@@ -25,6 +25,7 @@ import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import { CommittedReader } from "./committed_reader.ts";
 import { isCorruption } from "./corruption.ts";
 import { LeaderEpochs } from "./leader_epochs.ts";
 import type { CompactionSettings, LogCompaction } from "./log_compaction.ts";
@@ -60,6 +61,7 @@ export class PartitionLog implements OpenLog {
   /** Covers all appended batches, like `producers`. A reset replaces the instance. */
   epochs: LeaderEpochs;
   readonly producers: ProducerStates;
+  readonly committed: CommittedReader;
   readonly compaction: LogCompaction;
   /** Null if the log has no files of its own. */
   readonly scrubbing: Scrubbing | null;
@@ -143,6 +145,7 @@ export class PartitionLog implements OpenLog {
         endOffset;
     this.#committedOffset = committedOffset;
     this.#recoveredOffset = endOffset > committedOffset ? endOffset : 0;
+    this.committed = new CommittedReader(this);
     this.compaction = storage.compaction(this);
     this.scrubbing = storage.scrubbing(this);
   }
@@ -197,6 +200,10 @@ export class PartitionLog implements OpenLog {
   /** Bytes that are appended but not yet written. Used for backpressure. */
   get pendingBytes(): number {
     return this.#queuedBytes;
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== null;
   }
 
   /** The error that makes the log reject writes until a restart, or null. */
@@ -503,6 +510,7 @@ export class PartitionLog implements OpenLog {
     // The storage keeps the old epoch cache until the files are reset.
     this.epochs = LeaderEpochs.before(snapshot);
     this.producers.restore(producers, this.clock.monotonicMs());
+    this.committed.invalidate();
     this.tailCache.clear();
     this.#seenSegments.clear();
     this.#raftBatches.truncateFrom(0);
@@ -576,7 +584,8 @@ export class PartitionLog implements OpenLog {
 
   /**
    * Deletes the segments that exceed the retention limits and returns the number of bytes freed. Also expires idle
-   * producers. A caller can override `trim`, for example to advance the start offset of other replicas first.
+   * producers. Nothing at or above the last stable offset is deleted. A caller can override `trim`, for example to
+   * advance the start offset of other replicas first.
    */
   async applyRetention(
     nowMs: TimestampMs,
@@ -592,7 +601,7 @@ export class PartitionLog implements OpenLog {
       settings: storage.settings,
       segments: storage.segments,
       startOffset: this.startOffset,
-      upTo: Math.min(this.#committedOffset, this.#writtenOffset),
+      upTo: Math.min(this.lastStableOffset, this.#writtenOffset),
       retainedFrom,
       maxTimestampOf: async (segment) => await storage.maxTimestampOf(segment),
       batchAt: async (offset) => (await this.read(offset, { maxBytes: 1, upTo: this.#committedOffset }))[0],

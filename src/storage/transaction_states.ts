@@ -8,7 +8,7 @@
  *   so a closed transaction is kept until `settle` passes its marker.
  * - **Aborted transactions** are kept in memory, up to a limit per partition and per node. There is no `.txnindex`.
  *   Evicting the oldest one advances `knownFrom`, and the outcome of a batch below that offset is found by scanning the
- *   log for its marker (`outcome_lookup.ts`).
+ *   log for its marker (`committed_reader.ts`).
  * - **The state can always be rebuilt from the local log**, because a leader never trims beyond its LSO, and compaction
  *   removes a marker only after the records. The copy in the producer snapshot only saves time.
  */
@@ -281,7 +281,7 @@ export class TransactionStates {
   }
 }
 
-/** Finds the transaction of a batch. Ranges of one producer may overlap only if they have the same marker offset. */
+/** Finds the transaction of a batch. If ranges of one producer overlap, a lookup can miss one of them. */
 export class TransactionRanges<Range extends TransactionRange> {
   /** Ordered by marker offset. */
   readonly #byProducer = new Map<ProducerId, Range[]>();

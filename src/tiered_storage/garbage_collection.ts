@@ -3,7 +3,7 @@ import type { TieredStorage } from "./tiered_storage.ts";
 import { MANIFEST, MANIFEST_NAME, VersionedObject } from "./manifests.ts";
 
 /** Captures the folder, topic id and segment name. Objects with other keys are not Sentinel's and are never deleted. */
-const KEY_REGEXP = /^(topics\/([\w-]{22})\/\d+\/)(?:manifest\.json|(\d{20}-[\w-]+)\.(?:log|index|timeindex))$/;
+const KEY_REGEXP = /^(topics\/([\w-]{22})\/\d+\/)(?:manifest\.json|(\d{20}-[\w-]+)\.(?:log|index|timeindex|aborted))$/;
 const PROBE_REGEXP = /^probes\/[\w-]{22}$/;
 
 /**

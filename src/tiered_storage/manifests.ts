@@ -3,7 +3,8 @@
  *
  *   cluster.json                                       the catalog: owning cluster, topics and committed offsets
  *   topics/<id>/<partition>/manifest.json              the segments of the partition's remote log
- *   topics/<id>/<partition>/<base>-<epoch>-<nonce>.log a copy of a local segment, with its .index and .timeindex
+ *   topics/<id>/<partition>/<base>-<epoch>-<nonce>.log a copy of a local segment, with its .index and .timeindex,
+ *                                                      and .aborted if it has aborted transactions
  *   probes/<nonce>                                     a temporary object, written at broker startup
  *
  * Segment objects are immutable. The catalog and the manifests change only by compare-and-swap. Each version includes a
@@ -17,6 +18,8 @@ import type { ObjectStore } from "../platform/object_store.ts";
 import type { Random } from "../platform/random.ts";
 
 const FORMAT = 1;
+/** A manifest that lists `.aborted` objects. An older version would ignore them and expose the aborted records. */
+const FORMAT_WITH_ABORTED = 2;
 const count = z.int().min(0);
 
 // Lazy, so that a broker without tiered storage does not build these schemas at startup.
@@ -37,6 +40,8 @@ const SEGMENT = z.lazy(() =>
     hasGaps: z.literal(true).optional(),
     /** Set if the segment ends with Raft control batches: the offset of the first of them. */
     visibleEndOffset: count.optional(),
+    /** Set if the segment has aborted batches: the number of ranges in `.aborted`, and its CRC-32C. */
+    aborted: z.object({ count, crc: count }).optional(),
   })
 );
 
@@ -113,7 +118,8 @@ const bytesOf = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.st
 
 /** Encodes a JSON object with `format`, `nonce`, `content` and `crc`, the CRC-32C of the serialized content. */
 export function encodeDocument(content: unknown, nonce: string): Uint8Array {
-  return bytesOf({ format: FORMAT, nonce, crc: crc32c(bytesOf(content)), content });
+  const hasAborted = (content as Partial<Manifest>).segments?.some(({ aborted }) => aborted !== undefined);
+  return bytesOf({ format: hasAborted ? FORMAT_WITH_ABORTED : FORMAT, nonce, crc: crc32c(bytesOf(content)), content });
 }
 
 /** Returns the content, or an error message. */
@@ -123,7 +129,9 @@ export function decodeDocument<Content extends object>(
 ): Content | string {
   try {
     const { format, crc, content } = JSON.parse(new TextDecoder().decode(bytes));
-    if (format !== FORMAT) return `unsupported format version ${format}, expected ${FORMAT}`;
+    if (format !== FORMAT && format !== FORMAT_WITH_ABORTED) {
+      return `unsupported format version ${format}, expected ${FORMAT} or ${FORMAT_WITH_ABORTED}`;
+    }
     if (crc !== crc32c(bytesOf(content))) return "checksum mismatch";
     const parsed = schema.safeParse(content);
     return parsed.success ? parsed.data : parsed.error.issues[0]!.message;

@@ -5,6 +5,7 @@
  * - **Upload objects, then update the manifest, then delete local segments.** Only committed records are uploaded, and
  *   replicas delete only what the manifest contains or has trimmed. A crash at any point leaves at most orphaned
  *   objects.
+ * - **Only segments below the last stable offset are uploaded**, so the remote log has no open transactions.
  * - **A new leader first writes its epoch to the manifest.** This fences the old leader, whose conditional writes then
  *   fail. A loaded manifest is valid only for the epoch in which it was read.
  * - **The manifest is reloaded after any failure**, because a write whose response was lost may have succeeded.
@@ -19,6 +20,7 @@ import { notLeader, outOfRange } from "../cluster/replica.ts";
 import { expiryTimeOf } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { Mutex } from "../base/async.ts";
+import { omitAborted, type OmittedBytes } from "../storage/committed_reader.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import { retentionPoint } from "../storage/retention_point.ts";
 import type { Segment } from "../storage/segments/segment.ts";
@@ -35,7 +37,7 @@ import {
   type UploadedSegment,
   VersionedObject,
 } from "./manifests.ts";
-import { uploadSegment } from "./remote_segments.ts";
+import { type SegmentRead, uploadSegment, type UploadTarget } from "./remote_segments.ts";
 
 /**
  * An upload that is not yet in the manifest. Retries reuse it, so that failures do not fill the bucket with orphans.
@@ -127,12 +129,26 @@ export class RemotePartition implements RemoteLog {
     );
   }
 
-  async read(from: Offset, maxBytes: number): Promise<RecordBatch[]> {
+  read(from: Offset, maxBytes: number): Promise<RecordBatch[]> {
+    return this.#read(from, maxBytes, null);
+  }
+
+  readCommitted(from: Offset, maxBytes: number, counter = { omittedBytes: 0 }): Promise<RecordBatch[]> {
+    return this.#read(from, maxBytes, counter);
+  }
+
+  /** Omits aborted batches unless `counter` is null. */
+  async #read(from: Offset, maxBytes: number, counter: OmittedBytes | null): Promise<RecordBatch[]> {
     const manifest = await this.#readable();
     if (from < manifest.startOffset) throw outOfRange(this.#local.replica, from);
     const at = this.#segmentOf(manifest, from);
     const { endOffset } = manifest.segments[at]!;
-    return await this.#readSegment(manifest, at, (reader) => reader.read(from, maxBytes, endOffset));
+    return await this.#readSegment(manifest, at, async (reader, abortedRanges) => {
+      const aborted = counter && await abortedRanges();
+      const batches = await reader.read(from, maxBytes, endOffset);
+      if (!aborted) return batches;
+      return omitAborted(batches, (batch) => aborted.find(batch.producerId, batch.baseOffset) !== null, counter!);
+    });
   }
 
   async batchForTimestamp(timestamp: TimestampMs, from: Offset): Promise<RecordBatch | null> {
@@ -200,7 +216,7 @@ export class RemotePartition implements RemoteLog {
   async #readSegment(
     manifest: Manifest,
     at: number,
-    read: (reader: Segment["reader"]) => Promise<RecordBatch[]>,
+    read: SegmentRead<RecordBatch[]>,
   ): Promise<RecordBatch[]> {
     try {
       const batches = await this.#tier.withTimeout(
@@ -289,7 +305,7 @@ export class RemotePartition implements RemoteLog {
     if (endOffset >= replica.visibleHighWatermark) return null;
     const at = segments.findLastIndex((segment) => segment.endOffset <= endOffset) + 1;
     if (this.#manifest === null || at >= segments.length - 1) return null;
-    return segments[at]!.endOffset <= Math.min(log.committedOffset, log.durableOffset) ? segments[at]! : null;
+    return segments[at]!.endOffset <= Math.min(log.lastStableOffset, log.durableOffset) ? segments[at]! : null;
   }
 
   async #copySegment(segment: Segment): Promise<void> {
@@ -309,7 +325,13 @@ export class RemotePartition implements RemoteLog {
     }
     const upload = this.#upload;
     const { starts } = log.epochs.below(segment.endOffset);
-    const target = { bucket, folder: this.#folder, name: upload.name, nowMs: broker.clusterClock.nowMs() };
+    const target: UploadTarget = {
+      bucket,
+      folder: this.#folder,
+      name: upload.name,
+      nowMs: broker.clusterClock.nowMs(),
+      isAborted: (producerId, lastOffset) => log.committed.isAborted(producerId, lastOffset),
+    };
     const done = upload.done ??= await uploadSegment(storage, segment, target).catch((thrown: unknown) => {
       if (isCorruption(thrown) && storage.segments.includes(segment)) replica.onCorruption(thrown);
       throw thrown;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rebuiltBatch } from "../../src/records/rebuild_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { buildMarkerBatch } from "../../src/records/transaction_marker.ts";
 import type { CompactionResult } from "../../src/storage/log_compaction.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import {
@@ -210,10 +211,11 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     await append(log, "a=kept b=old");
     await append(log, "a=aborted", { producerId: 5n, isTransactional: true });
     await append(log, "b=new", { producerId: 6n, isTransactional: true });
+    await store(log, buildMarkerBatch({ producerId: 5n, producerEpoch: 0, outcome: "abort" }, NOW_MS));
+    await store(log, buildMarkerBatch({ producerId: 6n, producerEpoch: 0, outcome: "commit" }, NOW_MS));
     await seal(log, MERGING);
-    const abortedTransactions = [{ producerId: 5n, firstOffset: 2, lastOffset: 9 }];
-    await log.compaction!.compact(boundsOf(log.endOffset, { abortedTransactions }), TOOLS);
-    assert.deepEqual(await lines(log), ["0 a=kept", "3 b=new", "4 seal=1"]);
+    await compact(log);
+    assert.deepEqual(await lines(log), ["0 a=kept", "3 b=new", "6 seal=1"]);
   });
 
   scenario("keyless records from before the topic was compacted are removed", MERGING, async (log) => {

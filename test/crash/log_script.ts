@@ -97,7 +97,7 @@ export class LogScript extends Script {
     this.log.commitTo(upTo);
     this.ledger.push({ kind: "compaction requested", place: PLACE, upTo, tombstonesExpired });
     const tools = { compression: simulatedCompression, seed: [1, 2] as const };
-    await this.log.compaction!.compact({ nowMs, upTo, abortedTransactions: [] }, tools);
+    await this.log.compaction!.compact({ nowMs, upTo }, tools);
   }
 
   async truncate(boundary: number): Promise<void> {

@@ -127,6 +127,7 @@ test("GET records parses parameters strictly and names the invalid or unknown on
     "wait=-1",
     "wait=0.5",
     "isolation=dirty",
+    "isolation=uncommitted",
     "clamp=1",
     "cursor=",
     "cursor=x",
@@ -144,7 +145,6 @@ test("GET records parses parameters strictly and names the invalid or unknown on
     const good of [
       "",
       "from=0",
-      "isolation=uncommitted",
       "isolation=committed",
       "clamp=false",
       "to=9007199254740991",

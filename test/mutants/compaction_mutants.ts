@@ -41,7 +41,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("older recovery point slot still refers to a segment being compacted", "compact", [
     "src/storage/compaction/log_compactor.ts",
-    `      await log.prepare(plan.segments.at(-1)!.endOffset);\n`,
+    `      await log.prepare(endOffset);\n`,
     ``,
   ]),
   mutant("tombstone dropped before its delete horizon", "compact", [

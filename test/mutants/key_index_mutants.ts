@@ -15,7 +15,7 @@ export const KEY_INDEX_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("key index: lookup does not wait for the high watermark", SCENARIOS, [
     "src/partitions/key_index/key_lookup.ts",
-    `    this.#target = replica.visibleHighWatermark;`,
+    `    this.#target = targetOf(replica);`,
     `    this.#target = 0;`,
   ]),
   mutant("key index: index ahead of the log end offset is trusted", SCENARIOS, [
@@ -24,7 +24,7 @@ export const KEY_INDEX_MUTANTS: readonly Mutant[] = [
     `    if (stored !== null) this.#state = stored;`,
   ], [
     INDEX,
-    `    if (this.#state.appliedOffset > this.#upTo) {`,
+    `    if (this.#state.appliedOffset > replica.highWatermark) {`,
     `    if (this.#state.appliedOffset < 0) {`,
   ]),
   mutant("key index: tombstone does not delete the entry", SCENARIOS, [

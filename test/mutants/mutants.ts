@@ -245,12 +245,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("producer state restored without replaying the log after the snapshot", "idempotent_produce", [
     RECOVERY,
-    `if (batch.baseOffset >= recoveryPoint.endOffset) producers`,
-    `if (batch.baseOffset > from + 1e9) producers`,
-  ], [
-    RECOVERY,
-    `else if (batch.baseOffset >= from) producers`,
-    `else if (batch.baseOffset > from + 1e9) producers`,
+    `if (batch.baseOffset < from) {`,
+    `if (batch.baseOffset < from + 1e9) {`,
   ]),
   ...DEDUP_MUTANTS,
   ...SCHEDULER_MUTANTS,

@@ -138,7 +138,7 @@ export class ScatterFetch {
     };
     const fetch = async (): Promise<readonly FetchedPartition[]> => {
       const small = await step(this.#call(leader, { ...request, isSmallOnly: true }));
-      if (!isWithheld(small)) return small;
+      if (!isWithheld(small, request.isolation)) return small;
       const reservation = memory.waitForCapacity?.(request.maxBytes) ?? null;
       const maxBytes = reservation === null ? memory.reserve(request.maxBytes) : await step(reservation);
       if (reservation !== null && maxBytes === 0) return small;

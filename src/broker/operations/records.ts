@@ -16,6 +16,7 @@ import type {
   FetchRequest,
   IdempotentOptions,
   IdempotentResult,
+  Isolation,
   OffsetAndTimestamp,
   OffsetSpec,
   PendingFetch,
@@ -169,7 +170,10 @@ export const RECORD_OPERATIONS = {
     },
   }),
 
-  /** Returns the start or end of the log, or the first offset at or after a timestamp (the end if there is none). */
+  /**
+   * Returns the start or end of the log, or the first offset at or after a timestamp (the end if there is none). The end
+   * is the last stable offset.
+   */
   offsetFor: operation({
     handle: offsetFor,
     acl: onTopic("describe"),
@@ -183,10 +187,17 @@ export const RECORD_OPERATIONS = {
    * `currentEpoch`, and fails with `fenced_leader_epoch` or `unknown_leader_epoch` if it is not the partition's epoch.
    */
   listOffset: operation({
-    handle: async (node: BrokerNode, topic: string, partition: PartitionId, at: OffsetSpec, currentEpoch?: Epoch) => {
+    handle: async (
+      node: BrokerNode,
+      topic: string,
+      partition: PartitionId,
+      at: OffsetSpec,
+      currentEpoch?: Epoch,
+      isolation?: Isolation,
+    ) => {
       const replica = node.leaderReplica(topic, partition);
       checkEpoch(replica, currentEpoch);
-      return await lookUpOffset(replica, at, node.platform.compression);
+      return await lookUpOffset(replica, at, node.platform.compression, isolation ?? "committed");
     },
     acl: onTopic("describe"),
     route: "leader",
@@ -209,7 +220,8 @@ export const RECORD_OPERATIONS = {
 
   /** Deletes all records before `offset`, whatever the topic's cleanup policy, and returns the new log start offset. */
   deleteRecordsBefore: operation({
-    handle: trimLog,
+    handle: (node: BrokerNode, topic: string, partition: PartitionId, offset: Offset) =>
+      trimLog(node, topic, partition, offset),
     acl: onTopic("delete"),
     route: "leader",
     rpcName: "deleteRecordsBefore",
@@ -219,7 +231,8 @@ export const RECORD_OPERATIONS = {
 
   /**
    * Implements Kafka's DeleteRecords on the partition leader. Returns the new log start offset, or `policy_violation` if
-   * the topic is only compacted, because such a topic must keep the latest record of every key.
+   * the topic is only compacted, because such a topic must keep the latest record of every key. `latest` is the high
+   * watermark. `waitMs` limits the wait for open transactions among the records.
    */
   deleteRecords: operation({
     handle: async (
@@ -227,13 +240,17 @@ export const RECORD_OPERATIONS = {
       topic: string,
       partition: PartitionId,
       before: Offset | "latest",
+      waitMs?: number,
     ): Promise<Offset | "policy_violation"> => {
       const known = mustGet(node.topics, topic);
       replicaOf(known, partition);
       assertNotInternal(topic);
       if (!hasDeletePolicy(node, known)) return "policy_violation";
-      const offset = before === "latest" ? (await offsetFor(node, topic, partition, before)).offset : before;
-      return await trimLog(node, topic, partition, offset);
+      const offset = before === "latest"
+        ? (await lookUpOffset(node.leaderReplica(topic, partition), before, node.platform.compression, "uncommitted"))!
+          .offset
+        : before;
+      return await trimLog(node, topic, partition, offset, waitMs);
     },
     acl: onTopic("delete"),
     route: "local",
@@ -516,15 +533,21 @@ async function offsetFor(
   at: "earliest" | "latest" | TimestampMs,
 ): Promise<OffsetAndTimestamp> {
   const replica = node.leaderReplica(topic, partition);
-  const found = await lookUpOffset(replica, at, node.platform.compression);
-  const { offset, timestamp } = found ?? { offset: replica.visibleHighWatermark, timestamp: -1 };
+  const found = await lookUpOffset(replica, at, node.platform.compression, "committed");
+  const { offset, timestamp } = found ?? { offset: replica.visibleLastStableOffset, timestamp: -1 };
   return { offset, timestamp };
 }
 
-async function trimLog(node: BrokerNode, topic: string, partition: PartitionId, offset: Offset): Promise<Offset> {
+async function trimLog(
+  node: BrokerNode,
+  topic: string,
+  partition: PartitionId,
+  offset: Offset,
+  waitMs: number = LIMITS.deleteRecordsWaitMs,
+): Promise<Offset> {
   node.assertRunning();
   assertNotInternal(topic);
-  return await deleteRecordsBefore(node.leaderReplica(topic, partition), offset);
+  return await deleteRecordsBefore(node.leaderReplica(topic, partition), offset, node.platform.clock, waitMs);
 }
 
 function describeDeletion(topic: string, partition: PartitionId, logStart: Offset): string {

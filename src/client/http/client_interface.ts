@@ -780,8 +780,10 @@ export interface Topic {
     readonly start: number;
     /** The log end offset, which includes records that are not committed yet. */
     readonly end: number;
-    /** The offset after the last committed record. Consumers can read up to here. */
+    /** The offset after the last committed record. Consumers can read up to here, unless `lastStable` is set. */
     readonly highWatermark: number;
+    /** Set while a transaction is open: its first offset, where reads end until it commits or aborts. */
+    readonly lastStable?: number;
     /** The size of the log in bytes. */
     readonly bytes: number;
     /**

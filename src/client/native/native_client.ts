@@ -82,6 +82,7 @@ export interface FetchedRecords {
   readonly topicId?: string | undefined;
   /** The next offset to fetch. */
   readonly next: Offset;
+  /** Where reads currently end. While a transaction is open, this is the last stable offset. */
   readonly highWatermark: Offset;
   readonly logStart: Offset;
 }

@@ -69,10 +69,12 @@ export interface ReadableLog {
   readonly partition: PartitionId;
   readonly startOffset: Offset;
   readonly visibleHighWatermark: Offset;
+  /** Reads end here. The records from here to the high watermark exist, and become readable later. */
+  readonly visibleLastStableOffset: Offset;
   /** Why the log is unreadable, or null. */
   readonly failure: SentinelError | null;
-  /** Reads complete batches starting at `from`, which must not be below `startOffset`. */
-  read(from: Offset, maxBytes: number): RecordBatch[] | Promise<readonly RecordBatch[]>;
+  /** See `Replica.readCommitted`. `from` must not be below `startOffset`. */
+  readCommitted(from: Offset, maxBytes: number): RecordBatch[] | Promise<readonly RecordBatch[]>;
 }
 
 /** Returns the leaders' logs for these partitions, in the same order, with their current offsets. */
@@ -99,7 +101,7 @@ export function watchLeaderLogs(
 ): () => void {
   let partitions = logs.flatMap((log): FetchPartition[] => {
     if (!(log instanceof LeaderLog) || log.failure !== null) return [];
-    return [{ topic: log.topic, partition: log.partition, offset: log.visibleHighWatermark, maxBytes: 1 }];
+    return [{ topic: log.topic, partition: log.partition, offset: log.visibleLastStableOffset, maxBytes: 1 }];
   });
   let pending: PendingFetch | null = null;
   let isCancelled = false;
@@ -109,8 +111,8 @@ export function watchLeaderLogs(
       const fetched = await pending.result;
       // One unreadable partition must not block the others.
       partitions = partitions.flatMap((each, at) => {
-        const { error, highWatermark } = fetched[at]!;
-        return error === undefined ? [{ ...each, offset: highWatermark }] : [];
+        const { error, lastStable } = fetched[at]!;
+        return error === undefined ? [{ ...each, offset: lastStable }] : [];
       });
       wake();
     }
@@ -127,6 +129,7 @@ class LeaderLog implements ReadableLog {
   readonly partition: PartitionId;
   readonly startOffset: Offset;
   readonly visibleHighWatermark: Offset;
+  readonly visibleLastStableOffset: Offset;
   readonly failure: SentinelError | null;
   readonly #client: PartitionClient;
 
@@ -136,12 +139,13 @@ class LeaderLog implements ReadableLog {
     this.partition = partition;
     this.startOffset = state?.start ?? 0;
     this.visibleHighWatermark = state?.highWatermark ?? 0;
+    this.visibleLastStableOffset = state?.lastStable ?? this.visibleHighWatermark;
     const isKnown = state !== undefined && state.offline === undefined;
     const detail = `The leader of ${partitionName(topic, partition)} is unavailable`;
     this.failure = isKnown ? null : new SentinelError("not_leader", detail);
   }
 
-  async read(from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
+  async readCommitted(from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
     const { topic, partition } = this;
     const partitions = [{ topic, partition, offset: from, maxBytes }];
     const request = { partitions, minBytes: 0, maxBytes, waitMs: 0, isPeek: true };

@@ -19,12 +19,13 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
+  Isolation,
   MemoryReservation,
   PendingFetch,
   StartOffset,
 } from "../types.ts";
 import { checkEpoch } from "./offset_lookup.ts";
-import { readVisible } from "./read_visible.ts";
+import { readableEnd, type ReadScope, readVisible } from "./read_visible.ts";
 
 export interface FetchServiceOptions {
   readonly topics: TopicRegistry;
@@ -70,9 +71,10 @@ export class FetchService {
 }
 
 /** Whether a fetch with `isSmallOnly` returned nothing although records are available. */
-export function isWithheld(response: readonly FetchedPartition[]): boolean {
+export function isWithheld(response: readonly FetchedPartition[], isolation: Isolation = "committed"): boolean {
+  const end = isolation === "committed" ? "lastStable" : "highWatermark";
   return response.every(({ batches }) => batches.length === 0) &&
-    response.some(({ error, offset, highWatermark }) => error === undefined && offset < highWatermark);
+    response.some((partition) => partition.error === undefined && partition.offset < partition[end]);
 }
 
 /**
@@ -101,6 +103,7 @@ class DelayedFetch {
   readonly #options: FetchServiceOptions;
   /** Null during shutdown, when no fetch may wait. */
   readonly #waiting: Waits | null;
+  readonly #scope: ReadScope;
   readonly #targets: readonly Target[];
   #wake: (() => void) | null = null;
   /** The pending memory reservation, while the fetch waits for one. */
@@ -112,6 +115,7 @@ class DelayedFetch {
     this.#request = request;
     this.#options = options;
     this.#waiting = waiting;
+    this.#scope = { isolation: request.isolation ?? "committed", omittedBytes: 0 };
     this.#targets = request.partitions.map((partition) => this.#targetOf(partition));
   }
 
@@ -179,11 +183,12 @@ class DelayedFetch {
     const partitions = this.#targets.flatMap(({ replica, offset, request: { maxBytes } }, at) =>
       replica === null ? [] : [{ replica, offset, maxBytes, batches: response[at]!.batches }]
     );
-    return new AccumulatedBytes(partitions);
+    return new AccumulatedBytes(partitions, this.#scope);
   }
 
   #isEnough(response: readonly FetchedPartition[]): boolean {
-    let bytes = 0;
+    // Aborted batches count, as in Kafka. Otherwise a consumer would wait after every response that skips over them.
+    let bytes = this.#scope.omittedBytes;
     for (const [at, partition] of response.entries()) {
       if (partition.diverging !== undefined) return true;
       if (partition.error !== undefined && !isMissing(this.#targets[at]!)) return true;
@@ -205,7 +210,7 @@ class DelayedFetch {
       if (partition.error !== undefined) counters.errors += 1;
       if (this.#request.isPeek) continue;
       for (const batch of partition.batches) {
-        counters.recordsConsumed += batch.recordCount;
+        if (!batch.isControl) counters.recordsConsumed += batch.recordCount;
         counters.bytesConsumed += batch.sizeBytes;
       }
     }
@@ -237,7 +242,8 @@ class DelayedFetch {
   #hasAtMost(bytes: number): boolean {
     let remainingBytes = bytes;
     return this.#targets.every(({ replica, offset }) =>
-      (remainingBytes -= replica?.tailBytes?.(offset, remainingBytes) ?? 0) >= 0
+      replica === null || offset >= readableEnd(replica, this.#scope.isolation) ||
+      (remainingBytes -= replica.tailBytes?.(offset, remainingBytes) ?? 0) >= 0
     );
   }
 
@@ -255,8 +261,9 @@ class DelayedFetch {
   async #readTargets(maxBytes: number, isFirst: boolean): Promise<FetchedPartition[]> {
     const response: FetchedPartition[] = [];
     let bytesLeft = maxBytes;
+    this.#scope.omittedBytes = 0;
     for (const target of this.#targets) {
-      const fetched = await this.#readOne(target, bytesLeft, isFirst);
+      const fetched = await this.#readOne(target, bytesLeft - this.#scope.omittedBytes, isFirst);
       for (const batch of fetched.batches) {
         bytesLeft -= batch.sizeBytes;
         isFirst = false;
@@ -269,8 +276,8 @@ class DelayedFetch {
   async #readOne(target: Target, bytesLeft: number, isFirst: boolean): Promise<FetchedPartition> {
     const { maxBytes } = target.request;
     const { replica } = target;
-    if (replica === null) return failed(target, -1, -1, await confirmRejection(target.beyond, target.error!));
-    const { visibleHighWatermark: highWatermark, startOffset } = replica;
+    if (replica === null) return failed(target, await confirmRejection(target.beyond, target.error!));
+    const { visibleHighWatermark: highWatermark, visibleLastStableOffset: lastStable, startOffset: logStart } = replica;
     try {
       // A new leader must first load its log start offset from the remote log.
       if (replica.remote && target.request.offset === "earliest") {
@@ -283,13 +290,13 @@ class DelayedFetch {
       const limitBytes = Math.min(maxBytes, bytesLeft);
       let batches: readonly RecordBatch[] = [];
       if (limitBytes > 0 || isFirst) {
-        batches = await readAcrossSegments(replica, target.offset, limitBytes);
+        batches = await readAcrossSegments(replica, target.offset, limitBytes, this.#scope);
         // Only the first batch of the entire response may exceed the limit.
         if (!isFirst && batches.length > 0 && batches[0]!.sizeBytes > limitBytes) batches = [];
       }
       return { ...partitionOffsets(target, replica), batches };
     } catch (thrown) {
-      return failed(target, highWatermark, startOffset, asSentinelError(thrown));
+      return { ...failed(target, asSentinelError(thrown)), highWatermark, lastStable, logStart };
     }
   }
 
@@ -301,7 +308,7 @@ class DelayedFetch {
       const replica = replicaOf(topic, request.partition);
       assertLeads(replica);
       checkEpoch(replica, request.currentEpoch);
-      const offset = startOf(request.offset, replica);
+      const offset = startOf(request.offset, replica, this.#scope.isolation);
       // An offset among trailing Raft control batches is in range: older versions reported such offsets to clients.
       if (offset > replica.highWatermark) {
         return { request, topicId: "", replica: null, offset: -1, error: outOfRange(replica, offset), beyond: replica };
@@ -313,25 +320,15 @@ class DelayedFetch {
   }
 }
 
-/** Returns the partition's current log start offset and high watermark. */
+/** Returns the partition's current log start offset, last stable offset and high watermark. */
 function partitionOffsets({ request, topicId, offset }: Target, replica: Replica): Omit<FetchedPartition, "batches"> {
   const { topic, partition } = request;
-  const { visibleHighWatermark: highWatermark, startOffset } = replica;
-  return { topic, topicId, partition, offset, highWatermark, lastStable: highWatermark, logStart: startOffset };
+  const { visibleHighWatermark: highWatermark, visibleLastStableOffset: lastStable, startOffset } = replica;
+  return { topic, topicId, partition, offset, highWatermark, lastStable, logStart: startOffset };
 }
 
-function failed(target: Target, highWatermark: Offset, logStart: Offset, error: SentinelError): FetchedPartition {
-  const { topic, partition } = target.request;
-  return {
-    topic,
-    partition,
-    offset: target.offset,
-    batches: [],
-    highWatermark,
-    lastStable: highWatermark,
-    logStart,
-    error,
-  };
+function failed({ request: { topic, partition }, offset }: Target, error: SentinelError): FetchedPartition {
+  return { topic, partition, offset, batches: [], highWatermark: -1, lastStable: -1, logStart: -1, error };
 }
 
 /**
@@ -350,19 +347,25 @@ function divergence(replica: Replica, { request, offset }: Target): EpochEnd | n
 }
 
 /** Reads up to `maxBytes`. A single log read stops at the end of a segment, so this continues into later segments. */
-async function readAcrossSegments(replica: Replica, from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
-  const first = readVisible(replica, from, maxBytes);
+async function readAcrossSegments(
+  replica: Replica,
+  from: Offset,
+  maxBytes: number,
+  scope: ReadScope,
+): Promise<readonly RecordBatch[]> {
+  const omittedBefore = scope.omittedBytes;
+  const first = readVisible(replica, from, maxBytes, scope);
   let batches = first instanceof Promise ? await first : first;
   let bytes = 0;
   for (let counted = 0; batches.length > counted;) {
     for (; counted < batches.length; counted += 1) bytes += batches[counted]!.sizeBytes;
     const next = batches.at(-1)!.endOffset;
-    if (bytes >= maxBytes || next >= replica.visibleHighWatermark) break;
+    if (bytes + scope.omittedBytes - omittedBefore >= maxBytes || next >= readableEnd(replica, scope.isolation)) break;
     // Batches are never split, so another batch of this size would be read and then discarded.
     if (batches.at(-1)!.sizeBytes > Math.max(maxBytes - bytes, LIMITS.smallRequestBytesMax)) break;
     // The object store may be slow or unavailable. Return the data read so far instead of waiting for it.
     if (replica.remote && next < replica.remote.localStartOffset) break;
-    const read = readVisible(replica, next, maxBytes - bytes);
+    const read = readVisible(replica, next, maxBytes - bytes, scope);
     const more = read instanceof Promise ? await read : read;
     if (more.length === 0 || more[0]!.sizeBytes > maxBytes - bytes) break;
     batches = [...batches, ...more];
@@ -370,9 +373,9 @@ async function readAcrossSegments(replica: Replica, from: Offset, maxBytes: numb
   return batches;
 }
 
-function startOf(start: StartOffset, replica: Replica): Offset {
+function startOf(start: StartOffset, replica: Replica, isolation: Isolation): Offset {
   if (start === "earliest") return replica.startOffset;
-  return start === "latest" ? replica.visibleHighWatermark : start;
+  return start === "latest" ? readableEnd(replica, isolation) : start;
 }
 
 /** Counts the bytes available to a delayed fetch incrementally, without rereading batches that were already counted. */
@@ -395,8 +398,10 @@ interface PartitionProgress {
 
 export class AccumulatedBytes {
   readonly #partitions: readonly PartitionProgress[];
+  readonly #scope: ReadScope;
 
-  constructor(partitions: readonly AwaitedPartition[]) {
+  constructor(partitions: readonly AwaitedPartition[], scope: ReadScope) {
+    this.#scope = scope;
     this.#partitions = partitions.map(({ replica, offset, maxBytes, batches }) => {
       const counted = { replica, maxBytes, next: offset, bytes: 0 };
       count(counted, batches);
@@ -406,23 +411,25 @@ export class AccumulatedBytes {
 
   /** Returns true if `minBytes` are now available, or if a partition can no longer be read. */
   async reach(minBytes: number): Promise<boolean> {
-    let missing = minBytes;
+    const scope = this.#scope;
+    let missing = minBytes - scope.omittedBytes;
     for (const { bytes } of this.#partitions) missing -= bytes;
     for (const partition of this.#partitions) {
       const { replica } = partition;
       while (missing > 0 && partition.bytes < partition.maxBytes) {
         // Every batch is at least this large, so the next one is sufficient without reading it.
-        if (missing <= BATCH_HEADER_BYTES && partition.next < replica.visibleHighWatermark) return true;
+        if (missing <= BATCH_HEADER_BYTES && partition.next < readableEnd(replica, scope.isolation)) return true;
         const before = partition.bytes;
+        const omittedBefore = scope.omittedBytes;
         try {
           // A read at the high watermark returns nothing, but still fails if the partition was deleted.
-          const read = readVisible(replica, partition.next, Math.min(missing, partition.maxBytes - before));
+          const read = readVisible(replica, partition.next, Math.min(missing, partition.maxBytes - before), scope);
           count(partition, read instanceof Promise ? await read : read);
         } catch {
           return true;
         }
         if (partition.bytes === before) break;
-        missing -= partition.bytes - before;
+        missing -= partition.bytes - before + scope.omittedBytes - omittedBefore;
       }
     }
     return missing <= 0;

@@ -3,26 +3,30 @@ import type { Epoch, Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
 import { type Replica, withDeadline } from "../../cluster/replica.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
 import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import type { EpochEnd, ListedOffset, OffsetSpec } from "../types.ts";
+import type { EpochEnd, Isolation, ListedOffset, OffsetSpec } from "../types.ts";
+import { readableEnd } from "./read_visible.ts";
 
 /** Offset lookups in a partition that this node leads: by timestamp, earliest and latest, and by leader epoch. */
 
 /** Greater than any valid record timestamp. */
 const TIMESTAMP_END: TimestampMs = Number.MAX_SAFE_INTEGER;
 
-/** Resolves `spec` to an offset, or to null if no record matches. */
+/** Resolves `spec` to an offset, or to null if no record that this isolation level can reach matches. */
 export async function lookUpOffset(
   replica: Replica,
   spec: OffsetSpec,
   compression: Compression,
+  isolation: Isolation,
 ): Promise<ListedOffset | null> {
   if (spec !== "earliest" && spec !== "earliest-local") await replica.confirmLeadership?.();
   if (spec === "latest") {
-    return { ...endAt(replica, replica.highWatermark), offset: replica.visibleHighWatermark };
+    const end = isolation === "committed" ? replica.lastStableOffset : replica.highWatermark;
+    return { ...endAt(replica, end), offset: readableEnd(replica, isolation) };
   }
   const { remote: remoteLog } = replica;
   if (spec === "earliest-local") return endAt(replica, remoteLog?.localStartOffset ?? replica.startOffset);
@@ -37,7 +41,8 @@ export async function lookUpOffset(
     return endAt(replica, uploadedEnd - Number(spec === "latest-uploaded"));
   }
   const timestamp = spec === "newest" ? await newestTimestamp(replica) : spec;
-  return timestamp === null ? null : await firstAtOrAfter(replica, timestamp, compression);
+  const found = timestamp === null ? null : await firstAtOrAfter(replica, timestamp, compression);
+  return found !== null && found.offset < readableEnd(replica, isolation) ? found : null;
 }
 
 /** See `BrokerApi.offsetForLeaderEpoch`. */
@@ -103,6 +108,8 @@ async function recordAt(
   startOffset: Offset,
   compression: Compression,
 ): Promise<ListedOffset | null> {
+  // As in Kafka, a transaction marker matches too. It can have the largest timestamp in the log.
+  if (batch.isControl) return { offset: batch.baseOffset, timestamp: batch.maxTimestamp, epoch: batch.leaderEpoch };
   const plain = batch.codec === "none"
     ? undefined
     : await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
@@ -115,8 +122,16 @@ async function recordAt(
   return found === undefined ? null : { offset: found.offset, timestamp: found.timestamp, epoch: batch.leaderEpoch };
 }
 
-/** Deletes all records before `offset`, which must not exceed the high watermark. Returns the new log start offset. */
-export async function deleteRecordsBefore(replica: Replica, offset: Offset): Promise<Offset> {
+/**
+ * Deletes all records before `offset`, which must not exceed the high watermark. Returns the new log start offset. Unlike
+ * Kafka, it first waits up to `waitMs` for transactions that are open below `offset`, and then fails with `timed_out`.
+ */
+export async function deleteRecordsBefore(
+  replica: Replica,
+  offset: Offset,
+  clock: Clock,
+  waitMs: number,
+): Promise<Offset> {
   assertLeads(replica);
   const { highWatermark, visibleHighWatermark, startOffset } = replica;
   if (!(Number.isSafeInteger(offset) && offset >= 0 && offset <= highWatermark)) {
@@ -128,6 +143,29 @@ export async function deleteRecordsBefore(replica: Replica, offset: Offset): Pro
     );
   }
   // Trailing Raft control batches stay, so that deleting records does not move the visible end.
-  await withDeadline(replica, replica.trimBefore(Math.min(offset, visibleHighWatermark)));
+  const trimTo = Math.min(offset, visibleHighWatermark);
+  if (trimTo > replica.lastStableOffset) await untilStable(replica, trimTo, clock, waitMs);
+  await withDeadline(replica, replica.trimBefore(trimTo));
   return replica.startOffset;
+}
+
+async function untilStable(replica: Replica, offset: Offset, clock: Clock, waitMs: number): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const check = (): void => {
+    if (replica.lastStableOffset >= offset || !replica.isLeader || replica.failure !== null) resolve();
+  };
+  const cancelTimer = clock.after(Math.max(0, Math.min(waitMs, LIMITS.deleteRecordsWaitMsMax)), resolve);
+  for (const listeners of [replica.onAdvance, replica.onRole]) listeners.add(check);
+  await promise;
+  cancelTimer();
+  for (const listeners of [replica.onAdvance, replica.onRole]) listeners.delete(check);
+  assertLeads(replica);
+  if (replica.failure !== null) throw replica.failure;
+  const { topic, partition, lastStableOffset } = replica;
+  if (lastStableOffset >= offset) return;
+  throw new SentinelError(
+    "timed_out",
+    `Cannot delete records before offset ${offset}: ${topic}-${partition} has an open transaction at offset ` +
+      `${lastStableOffset}. Retry when it has ended, or delete only the records before it`,
+  );
 }

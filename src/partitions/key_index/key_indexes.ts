@@ -130,7 +130,7 @@ export class KeyIndexes implements KeysApi {
         topic,
         partition,
         appliedOffset: index.appliedOffset,
-        highWatermark: index.replica.visibleHighWatermark,
+        highWatermark: index.replica.visibleLastStableOffset,
       });
     }
     return progress.sort((left, right) =>

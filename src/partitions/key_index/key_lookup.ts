@@ -1,5 +1,5 @@
 /**
- * One key lookup. It waits until the index has reached the high watermark from the time of the request, looks up the
+ * One key lookup. It waits until the index has reached `targetOf` the replica at the time of the request, looks up the
  * offset of the key's latest record, and reads that record from the log. The log is authoritative: the record must be
  * at that offset and have that key.
  */
@@ -7,6 +7,7 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type Offset, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
+import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
@@ -31,6 +32,15 @@ export interface FoundRecord {
   readonly highWatermark: Offset;
 }
 
+/**
+ * The last stable offset, or the end of the acknowledged non-transactional records behind an open transaction, which a
+ * lookup must not silently miss. It does not wait for transactions that were committed behind an open one: Flink opens
+ * the next transaction before it commits the previous one, so most lookups would time out.
+ */
+function targetOf({ lastStableOffset, visibleLastStableOffset, nonTransactionalEnd = 0 }: Replica): Offset {
+  return nonTransactionalEnd > lastStableOffset ? nonTransactionalEnd : visibleLastStableOffset;
+}
+
 export class KeyLookupTask {
   readonly #options: KeyLookupOptions;
   readonly #name: string;
@@ -43,7 +53,7 @@ export class KeyLookupTask {
     this.#options = options;
     const { replica } = options.index;
     this.#name = partitionName(replica.topic, replica.partition);
-    this.#target = replica.visibleHighWatermark;
+    this.#target = targetOf(replica);
   }
 
   get isWaiting(): boolean {
@@ -85,9 +95,9 @@ export class KeyLookupTask {
       const record = await this.#options.reads.run(() => this.#read(offset));
       if (record !== null) return { record, highWatermark: this.#target };
       if (generation !== index.generation) continue;
-      // Compaction removes a record only if a newer one exists below the current high watermark.
+      // Compaction removes a record only if a newer one exists below the current last stable offset.
       missing = offset;
-      this.#target = index.replica.visibleHighWatermark;
+      this.#target = targetOf(index.replica);
     }
     throw this.#indexBehindError();
   }
@@ -140,9 +150,10 @@ export class KeyLookupTask {
     const { index } = this.#options;
     const { partition } = index.replica;
     const appliedOffset = Math.max(0, index.appliedOffset);
+    const cause = index.replica.lastStableOffset < this.#target ? ", and is waiting for an open transaction" : "";
     return new SentinelError(
       "key_index_behind",
-      `The key index of ${this.#name} has reached offset ${appliedOffset} of ${this.#target}. Retry shortly`,
+      `The key index of ${this.#name} has reached offset ${appliedOffset} of ${this.#target}${cause}. Retry shortly`,
       { details: { partition, appliedOffset, highWatermark: this.#target } },
     );
   }

@@ -15,6 +15,7 @@ import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
+import { abortMarkerFor, hasTransactionalRecords } from "../../records/transaction_marker.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { BrokerCounters } from "../types.ts";
 import type { Semaphore } from "../../base/async.ts";
@@ -183,12 +184,9 @@ export class PartitionIndex {
     return this.#isGcDue();
   }
 
-  /**
-   * The index covers records below the last stable offset, which equals the high watermark because there are no
-   * transactions.
-   */
+  /** The index can be ahead of this after a restart, until the replica knows again which markers are committed. */
   get #upTo(): Offset {
-    return this.#options.replica.highWatermark;
+    return this.#options.replica.lastStableOffset;
   }
 
   /** Performs one bounded unit of work. Returns the number of log bytes processed. */
@@ -199,11 +197,11 @@ export class PartitionIndex {
       await this.#open();
       return 0;
     }
-    if (this.#state.appliedOffset > this.#upTo) {
+    if (this.#state.appliedOffset > replica.highWatermark) {
       this.rebuild();
       return 0;
     }
-    if (this.#state.appliedOffset === this.#upTo) {
+    if (this.#state.appliedOffset >= this.#upTo) {
       await this.#collectGarbage();
       return LIMITS.keyIndexSliceBytes;
     }
@@ -211,7 +209,7 @@ export class PartitionIndex {
     const upTo = this.#upTo;
     let batches: readonly RecordBatch[];
     try {
-      batches = await replica.read(from, LIMITS.keyIndexSliceBytes);
+      batches = await replica.readCommitted(from, LIMITS.keyIndexSliceBytes);
     } catch (thrown) {
       // The log was trimmed during the read. The next step starts at the new log start offset.
       if (replica.startOffset > from) return 0;
@@ -247,7 +245,10 @@ export class PartitionIndex {
     if (lastBatch === null || appliedOffset <= replica.startOffset) return true;
     try {
       const [batch] = await replica.read(appliedOffset - 1, 1);
-      return batch !== undefined && batch.baseOffset === lastBatch.baseOffset && batch.crc === lastBatch.crc;
+      if (batch === undefined) return false;
+      // If the batch is aborted, the index was given a synthetic marker instead.
+      const candidates = hasTransactionalRecords(batch) ? [batch, abortMarkerFor(batch)] : [batch];
+      return candidates.some(({ baseOffset, crc }) => baseOffset === lastBatch.baseOffset && crc === lastBatch.crc);
     } catch (thrown) {
       // The log was trimmed during the read.
       if (replica.startOffset >= appliedOffset) return true;

@@ -70,7 +70,7 @@ async function nextOffset(broker: BrokerApi, topic: string, partition: number): 
   const count = broker.partitionCount(topic) ?? broker.partitionsDefault;
   if (partition >= count) throw unknownPartition(partition);
   await broker.getOrCreateTopic(topic);
-  return (await broker.offsetFor(topic, partition, "latest")).offset;
+  return (await broker.listOffset(topic, partition, "latest", -1, "uncommitted"))!.offset;
 }
 
 export function unknownPartition(partition: number): SentinelError {

@@ -192,13 +192,13 @@ export class RecordMessages {
     if (!this.#hasStarted) {
       this.#hasStarted = true;
       this.#topicId = fetched.topicId;
-      if (!this.#options.isFollowing) this.#end = fetched.highWatermark;
+      if (!this.#options.isFollowing) this.#end = fetched.lastStable;
       // Send the headers now, so that a following client sees the stream start even if there are no records yet.
       this.#call.respond();
     }
     this.#position = fetched.offset;
     if (batches.length === 0) this.#onEmptyFetch();
-    this.#isBehind = (batches.at(-1)?.endOffset ?? Infinity) < fetched.highWatermark;
+    this.#isBehind = (batches.at(-1)?.endOffset ?? Infinity) < fetched.lastStable;
     this.#page = this.#batches = batches;
     this.#hold(batches, 0);
   }

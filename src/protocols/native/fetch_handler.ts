@@ -33,7 +33,7 @@ export async function handleFetch(context: HandlerContext, payload: Uint8Array):
       records: records.map((record) => recordToCbor(record)),
       next,
       ...(fetched.topicId === undefined ? {} : { topicId: fetched.topicId }),
-      highWatermark: fetched.highWatermark,
+      highWatermark: fetched.lastStable,
       logStart: fetched.logStart,
     }, records.reduce((bytes, record) => bytes + recordBytes(record), 0));
     for (const { refCount } of fetched.batches) refCount?.release();

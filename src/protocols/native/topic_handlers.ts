@@ -47,6 +47,7 @@ export async function handleDescribeTopic(context: HandlerContext, payload: Uint
       start: partition.start,
       end: partition.end,
       highWatermark: partition.highWatermark,
+      ...(partition.lastStable === undefined ? {} : { lastStable: partition.lastStable }),
       bytes: partition.bytes,
       ...(partition.offline === undefined ? {} : { offline: partition.offline }),
       ...(partition.damaged === undefined ? {} : { corruption: partition.damaged }),

@@ -23,11 +23,15 @@
  *   batches. A corrupt batch aborts the pass and is reported, so nothing is dropped without having been read.
  * - Tombstones are retained for `delete.retention.ms` after their first pass, using the batch's delete horizon
  *   (KIP-534). As in Kafka, records without a key, written before the topic became compacted, are dropped.
+ * - Aborted batches are dropped. A transaction marker is dropped only if the input of the pass had no records of its
+ *   transaction, so never together with them, and only once every replica has it.
  */
 import type { Offset, ProducerId } from "../../base/ids.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
+import { hasTransactionalRecords, isTrimmedGap, markerOutcome } from "../../records/transaction_marker.ts";
+import { TransactionScanner } from "../committed_reader.ts";
 import type { CompactionBounds, CompactionResult, CompactionSettings, CompactionTools } from "../log_compaction.ts";
 import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
 import type { CompactionThrottle } from "./log_compactor.ts";
@@ -61,6 +65,8 @@ export interface PassOptions<Kind extends CompactableSegment> {
 export class CompactionPass<Kind extends CompactableSegment> {
   readonly #options: PassOptions<Kind>;
   readonly #keys: OffsetMap;
+  /** Follows the input of the rewrite, from the first segment on. */
+  readonly #transactions = new TransactionScanner();
   #readBytes = 0;
   #writtenBytes = 0;
   #removedRecords = 0;
@@ -116,15 +122,12 @@ export class CompactionPass<Kind extends CompactableSegment> {
     for (const segment of plan.segments) {
       if (segment.endOffset <= plan.firstDirty) continue;
       await this.#scan(segment, async (batch) => {
-        if (fullAt === null && this.#mayHaveKeys(batch)) fullAt = await this.#putKeys(batch);
+        if (fullAt !== null || batch.isControl || batch.endOffset <= plan.firstDirty) return;
+        if (!hasTransactionalRecords(batch) || !await this.#isAborted(batch)) fullAt = await this.#putKeys(batch);
       });
       if (fullAt !== null) return fullAt;
     }
     return plan.segments.at(-1)!.endOffset;
-  }
-
-  #mayHaveKeys(batch: RecordBatch): boolean {
-    return !batch.isControl && batch.endOffset > this.#options.plan.firstDirty && !this.#isAborted(batch);
   }
 
   async #putKeys(batch: RecordBatch): Promise<Offset | null> {
@@ -196,7 +199,11 @@ export class CompactionPass<Kind extends CompactableSegment> {
   async #filter(batch: RecordBatch, groupEnd: Offset, filter: BatchFilter): Promise<RecordBatch | null> {
     const { producers } = this.#options;
     const retainIfEmpty = batch.endOffset === groupEnd || producers.get(batch.producerId) === batch.lastOffset;
-    if (this.#isAborted(batch)) {
+    const endsRecords = this.#transactions.add(batch).length > 0;
+    if (markerOutcome(batch) !== null || isTrimmedGap(batch)) {
+      return endsRecords || batch.endOffset === groupEnd || batch.endOffset > filter.tombstonesBelow ? batch : null;
+    }
+    if (hasTransactionalRecords(batch) && await this.#isAborted(batch)) {
       this.#removedRecords += batch.recordCount;
       return retainIfEmpty ? withoutRecords(batch) : null;
     }
@@ -205,11 +212,8 @@ export class CompactionPass<Kind extends CompactableSegment> {
     return kept;
   }
 
-  #isAborted({ isTransactional, isControl, producerId, baseOffset }: RecordBatch): boolean {
-    if (!isTransactional || isControl) return false;
-    return this.#options.bounds.abortedTransactions.some((aborted) =>
-      aborted.producerId === producerId && baseOffset >= aborted.firstOffset && baseOffset < aborted.lastOffset
-    );
+  #isAborted({ producerId, lastOffset }: RecordBatch): boolean | Promise<boolean> {
+    return this.#options.log.log.committed.isAborted(producerId, lastOffset);
   }
 }
 

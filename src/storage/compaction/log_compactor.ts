@@ -67,7 +67,11 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
     const producers = log.log.producers.lastOffsets(clock.monotonicMs());
     const pass = new CompactionPass({ log, settings: compaction, plan, bounds, producers, tools, throttle });
     try {
-      await log.prepare(plan.segments.at(-1)!.endOffset);
+      const { endOffset } = plan.segments.at(-1)!;
+      await log.prepare(endOffset);
+      // This pass can remove the markers of records that an earlier pass removed, so no reader may still hold those.
+      log.log.invalidateCache(endOffset);
+      log.log.committed.invalidate();
       await pass.run();
       return pass.result("compacted");
     } catch (thrown) {

@@ -8,6 +8,7 @@ import { type Offset, parseUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
+import { markerOutcome } from "../../records/transaction_marker.ts";
 import { hasJournal, readIdentity } from "../data_directory.ts";
 import { corruptionOf, isCorruption } from "../corruption.ts";
 import { readSmallFile } from "../file_io.ts";
@@ -297,7 +298,7 @@ class PartitionVerifier {
 
   #count(batch: RecordBatch, isTrusted: boolean): string | null {
     this.#summary.batches += 1;
-    this.#summary.records += batch.recordCount;
+    if (markerOutcome(batch) === null) this.#summary.records += batch.recordCount;
     this.#summary.bytes += batch.sizeBytes;
     this.#options.onProgress?.(this.#summary.bytes);
     const logStartOffset = this.#point?.logStartOffset ?? 0;

@@ -37,7 +37,10 @@ class CountedReplica {
   }
 
   accumulated(maxBytes = 1_000_000): AccumulatedBytes {
-    return new AccumulatedBytes([{ replica: this as unknown as Replica, offset: 0, maxBytes, batches: [] }]);
+    return new AccumulatedBytes([{ replica: this as unknown as Replica, offset: 0, maxBytes, batches: [] }], {
+      isolation: "uncommitted",
+      omittedBytes: 0,
+    });
   }
 }
 

@@ -47,6 +47,10 @@ export class FakeReplica implements Replica {
     return this.lastStableOffset;
   }
 
+  readCommitted(from: number, maxBytes: number): Promise<RecordBatch[]> | RecordBatch[] {
+    return this.read(from, maxBytes);
+  }
+
   openTransaction(): null {
     return null;
   }

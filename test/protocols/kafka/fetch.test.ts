@@ -195,7 +195,7 @@ test("Fetch rejects a follower with CLUSTER_AUTHORIZATION_FAILED", async () => {
   deepEqual([response.errorCode, response.responses], [31, []]);
 });
 
-test("Fetch omits empty batches unless they end the response, and keeps transaction markers", async () => {
+test("Fetch omits empty batches and transaction markers unless they end the response", async () => {
   await using kafka = await open(1);
   const batch = (baseOffset: number, isControl = false) =>
     buildRecordBatch([{ key: null, value: null, headers: [] }], {
@@ -210,5 +210,5 @@ test("Fetch omits empty batches unless they end the response, and keeps transact
     result: fetch(requested).result.then(([part]) => [{ ...part!, batches }]),
     cancel() {},
   });
-  deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [0, 2, 4]);
+  deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [2, 4]);
 });

@@ -32,7 +32,7 @@ export class YieldingClock extends ManualClock {
 }
 
 export function boundsOf(upTo: number, others: Partial<CompactionBounds> = {}): CompactionBounds {
-  return { nowMs: NOW_MS, upTo, abortedTransactions: [], ...others };
+  return { nowMs: NOW_MS, upTo, ...others };
 }
 
 export interface KeyedRecord {

@@ -47,11 +47,11 @@ export async function countDeadLetters(
 async function extend(scan: Scan, { log }: Target, end: Offset): Promise<Scan> {
   let { to, gaps } = scan;
   for (let bytesLeft: number = LIMITS.deadLetterStepBytes; to < end && bytesLeft > 0;) {
-    const batches = await log.read(to, bytesLeft);
+    const batches = await log.readCommitted(to, bytesLeft);
     if (batches.length === 0) break;
-    for (const { baseOffset, endOffset, hasVisibleRecords, sizeBytes } of batches) {
+    for (const { baseOffset, endOffset, recordCount, isControl, sizeBytes } of batches) {
       const next = Math.min(endOffset, end);
-      gaps += (hasVisibleRecords ? Math.min(Math.max(baseOffset, to), end) : next) - to;
+      gaps += (recordCount > 0 && !isControl ? Math.min(Math.max(baseOffset, to), end) : next) - to;
       to = next;
       bytesLeft -= sizeBytes;
     }

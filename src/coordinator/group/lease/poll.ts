@@ -113,8 +113,8 @@ export class Poll {
     if (log.failure !== null) throw log.failure;
     if (leases === undefined || leases.queue?.isPaused === true) return;
     const next = leases.nextOffset(target);
-    if (next >= log.visibleHighWatermark && position !== undefined && next !== position) {
-      // Another poll has passed this one's snapshot of the high watermark.
+    if (next >= log.visibleLastStableOffset && position !== undefined && next !== position) {
+      // Another poll has passed this one's snapshot of the last stable offset.
       this.shouldRepeat = true;
     } else if (next > log.visibleHighWatermark && next === position && !target.isReplicated) {
       this.shouldRepeat = true;
@@ -166,7 +166,7 @@ export class Poll {
     let from: Offset, to: Offset;
     let selection: Selection;
     if (offer.kind === "new") {
-      [from, to] = [offer.from, Math.min(offer.to, log.visibleHighWatermark)];
+      [from, to] = [offer.from, Math.min(offer.to, log.visibleLastStableOffset)];
       const room = from < to ? this.#roomForNewRecords(leases) : 0;
       if (room === 0) return null;
       recordsMax = Math.min(recordsMax, offer.recordsMax, room);
@@ -175,6 +175,8 @@ export class Poll {
     } else {
       [from, to] = [offer.offsets[0]!, offer.offsets.at(-1)! + 1];
       if (isBehind(target, to)) return null;
+      // A power loss can remove a marker that was not synced yet. The coordinator writes it again.
+      if (log.visibleLastStableOffset < Math.min(to, log.visibleHighWatermark)) return null;
       const wanted = new Set(offer.offsets);
       selection = { isWanted: ({ offset }) => wanted.has(offset) };
     }

@@ -63,9 +63,9 @@ export class QueueService implements QueuesApi {
         leases.updateQueue({ settings, owner });
         leases.problems.delete("retention");
         for (const target of targets) {
-          const { failure, startOffset, visibleHighWatermark } = target.log;
+          const { failure, startOffset, visibleLastStableOffset } = target.log;
           if (failure === null) {
-            leases.keepOffset(target, skipsBacklog(target) ? visibleHighWatermark : startOffset, now);
+            leases.keepOffset(target, skipsBacklog(target) ? visibleLastStableOffset : startOffset, now);
           }
         }
       }, chargedName(owner));
@@ -105,7 +105,7 @@ export class QueueService implements QueuesApi {
     const { queue, letters } = await this.#openDeadLetters(groupId, topic);
     const name = deadLetterTopic(topic, groupId);
     if (letters === undefined) return { topic: name, records: [], next: 0, end: 0 };
-    const to = letters.log.visibleHighWatermark;
+    const to = letters.log.visibleLastStableOffset;
     const first = Math.min(to, Math.max(from, firstDeadLetter(queue.leases, letters)));
     const limits = { from: first, to, recordsMax, bytesMax: LIMITS.deadLetterStepBytes, minOneRecord: true };
     const { records, end } = await readRange(letters.log, this.#options.compression, limits);
@@ -119,7 +119,7 @@ export class QueueService implements QueuesApi {
     const { leases, first, end } = await queue.commit((leases, now) => {
       queue.expireBelowStart(leases, letters, now);
       const first = firstDeadLetter(leases, letters);
-      const end = Math.min(upTo + 1, letters.log.visibleHighWatermark);
+      const end = Math.min(upTo + 1, letters.log.visibleLastStableOffset);
       if (end <= first) return { leases, first, end };
       const leased = leases.modify(letters, first);
       const isInProgress = leased.redrive !== undefined && leased.next < leased.redrive.end;
@@ -145,7 +145,7 @@ export class QueueService implements QueuesApi {
     const stored = queue.commit((leases, now) => {
       queue.expireBelowStart(leases, letters, now);
       const first = firstDeadLetter(leases, letters);
-      const end = Math.max(first, Math.min(upTo + 1, letters.log.visibleHighWatermark));
+      const end = Math.max(first, Math.min(upTo + 1, letters.log.visibleLastStableOffset));
       if (end > first) leases.modify(letters, first).setRedrive(end, { source: topic, end });
       let rejected = 0;
       // Records that the dead-letter topic rejected have no offset in it, so only a complete purge includes them.

@@ -51,7 +51,7 @@ export async function readStatus(queue: QueueHandle): Promise<QueueStatus | null
   const ages = await queue.options.leaderLagsMs(measured.flatMap(({ oldest }) => oldest));
   const letterCounts = await Promise.all(measured.map(async ({ depth: { topic, deadLettersFrom = 0 } }) => {
     const target = lettersOf(topic);
-    return target ? await countDeadLetters(leases, target, deadLettersFrom, target.log.visibleHighWatermark) : 0;
+    return target ? await countDeadLetters(leases, target, deadLettersFrom, target.log.visibleLastStableOffset) : 0;
   }));
   const topics = measured.map(({ depth, oldest }, at): TopicDepth => {
     const known = ages.splice(0, oldest.length).filter((age) => age !== null);
@@ -77,7 +77,7 @@ function measure(
     const { log, partition } = target;
     const leased = leases.partitionOf(target);
     const next = Math.max(leases.nextOffset(target), log.startOffset);
-    const end = Math.min(log.visibleHighWatermark, leased?.redrive?.end ?? Infinity);
+    const end = Math.min(log.visibleLastStableOffset, leased?.redrive?.end ?? Infinity);
     const { held = 0, delayed = 0, ready = 0, blocked = 0, dead = 0, parked = 0 } = leased?.counts(now) ?? {};
     depth.ready += ready + blocked + Math.max(0, end - next);
     depth.inFlight += held;

@@ -17,7 +17,7 @@ export interface RecordRange {
 
 export interface RangeLimits {
   readonly from: Offset;
-  /** Exclusive. */
+  /** Exclusive, and at most the last stable offset, because records that cannot be read count as removed. */
   readonly to: Offset;
   /** Defaults to all records. */
   readonly isWanted?: (record: StoredRecord) => boolean;
@@ -32,15 +32,15 @@ const FIRST_READ_BYTES = 64 * 1024;
 /** Returns a view of the log that serves a read from the batches of the previous one if they contain its offset. */
 export function withReadCache(log: ReadableLog): ReadableLog {
   let cached: readonly RecordBatch[] = [];
-  const { topic, partition, visibleHighWatermark, failure } = log;
+  const { topic, partition, visibleHighWatermark, visibleLastStableOffset, failure } = log;
   return {
-    ...{ topic, partition, visibleHighWatermark, failure },
+    ...{ topic, partition, visibleHighWatermark, visibleLastStableOffset, failure },
     get startOffset() {
       return log.startOffset;
     },
-    read: async (from, maxBytes) => {
+    readCommitted: async (from, maxBytes) => {
       const at = cached.findIndex(({ baseOffset, endOffset }) => baseOffset <= from && from < endOffset);
-      return at >= 0 ? cached.slice(at) : cached = await log.read(from, maxBytes);
+      return at >= 0 ? cached.slice(at) : cached = await log.readCommitted(from, maxBytes);
     },
   };
 }
@@ -52,7 +52,7 @@ export async function readRange(log: ReadableLog, compression: Compression, limi
   let nextOffset = Math.max(limits.from, log.startOffset);
   // Most polls want a few small records, so the reads start small.
   for (let readBytes = FIRST_READ_BYTES; nextOffset < to; readBytes *= 4) {
-    const batches = await log.read(nextOffset, Math.max(1, Math.min(readBytes, bytesMax - bytes)));
+    const batches = await log.readCommitted(nextOffset, Math.max(1, Math.min(readBytes, bytesMax - bytes)));
     // Compaction has removed the rest of the range.
     if (batches.length === 0) return { records, end: to };
     for (const batch of batches) {

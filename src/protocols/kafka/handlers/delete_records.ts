@@ -12,12 +12,13 @@ type PartitionResult = DeleteRecordsResponse["topics"][number]["partitions"][num
 
 export const deleteRecordsHandler = defineHandler(deleteRecordsApi, {
   async handle(request, context) {
-    const topics: DeleteRecordsResponse["topics"][number][] = [];
-    for (const [name, offsets] of offsetsByTopic(request)) {
-      const partitions: PartitionResult[] = [];
-      for (const [partition, offset] of offsets) partitions.push(await deleteBefore(name, partition, offset, context));
-      topics.push({ name, partitions });
-    }
+    // Concurrently, because each partition may wait for an open transaction until the request's timeout.
+    const topics = await Promise.all([...offsetsByTopic(request)].map(async ([name, offsets]) => ({
+      name,
+      partitions: await Promise.all(
+        [...offsets].map(([partition, offset]) => deleteBefore(name, partition, offset, request.timeoutMs, context)),
+      ),
+    })));
     return { throttleTimeMs: 0, topics };
   },
   fail: (request, { errorCode }) => ({
@@ -47,11 +48,12 @@ async function deleteBefore(
   topic: string,
   partition: number,
   offset: number,
+  timeoutMs: number,
   context: RequestContext,
 ): Promise<PartitionResult> {
   const { broker } = context;
   try {
-    const lowWatermark = await broker.deleteRecords(topic, partition, offset === -1 ? "latest" : offset);
+    const lowWatermark = await broker.deleteRecords(topic, partition, offset === -1 ? "latest" : offset, timeoutMs);
     if (lowWatermark === "policy_violation") return failed(partition, KAFKA_ERRORS.POLICY_VIOLATION);
     return { partitionIndex: partition, lowWatermark, errorCode: KAFKA_ERRORS.NONE };
   } catch (thrown) {

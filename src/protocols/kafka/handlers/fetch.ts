@@ -95,8 +95,10 @@ async function fetchPlanned(
     return name === null ? -1 : partitions.push(toBroker(name, partition)) - 1;
   });
   const maxBytes = Math.max(0, Math.min(request.maxBytes, LIMITS.fetchBytesMax));
+  const committedOnly = request.isolationLevel === READ_COMMITTED;
   const pending = broker.fetch({
     partitions,
+    isolation: committedOnly ? "committed" : "uncommitted",
     // Do not wait for more bytes than the response can hold.
     minBytes: Math.min(request.minBytes, maxBytes),
     waitMs: Math.min(request.maxWaitMs, LIMITS.kafkaFetchWaitMsMax),
@@ -110,7 +112,6 @@ async function fetchPlanned(
     if (fetched.some(({ error }) => error?.definition.httpStatus === 401)) {
       return emptyResponse({ session, isIncremental });
     }
-    const committedOnly = request.isolationLevel === READ_COMMITTED;
     const responses = new ResponseTopics();
     for (const [index, partition] of targets.entries()) {
       const fetchIndex = indexes[index]!;
@@ -176,7 +177,8 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
     lastStableOffset: fetched.lastStable,
     logStartOffset: fetched.logStart,
     divergingEpoch: fetched.diverging,
-    // Null for READ_UNCOMMITTED, because librdkafka logs a warning if such a consumer receives a list.
+    // Always empty, because the broker has already omitted the aborted batches. Null for READ_UNCOMMITTED, because
+    // librdkafka logs a warning if such a consumer receives a list.
     abortedTransactions: committedOnly ? [] : null,
     preferredReadReplica: -1,
     // Never null, because librdkafka cannot parse null records.
@@ -185,11 +187,12 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
 }
 
 /**
- * Empty batches are omitted, because kafka-go fails on two in a row. The last batch is always sent, because the
- * consumer derives its next fetch offset from it.
+ * Empty batches are omitted, because kafka-go fails on two in a row, and transaction markers, because it delivers them as
+ * messages. The last batch is always sent, because the consumer derives its next fetch offset from it: Kafka Streams'
+ * state restoration finishes only when that offset has passed a trailing marker.
  */
-function isSent({ recordCount }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
-  return recordCount > 0 || at === batches.length - 1;
+function isSent({ recordCount, isControl }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
+  return (recordCount > 0 && !isControl) || at === batches.length - 1;
 }
 
 function failed(partitionIndex: number, errorCode: number): PartitionResponse {

@@ -1,4 +1,4 @@
-import type { OffsetSpec } from "../../../partitions/types.ts";
+import type { Isolation, OffsetSpec } from "../../../partitions/types.ts";
 import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -18,10 +18,12 @@ const SPECIAL_TIMESTAMPS: ReadonlyMap<number, { readonly spec: OffsetSpec; reado
 ]);
 
 const LEADER_EPOCH_VERSION = 4;
+const READ_COMMITTED = 1;
 
 /** ListOffsets (API 2). Looks up offsets by timestamp, or special offsets such as the earliest and the latest. */
 export const listOffsetsHandler = defineHandler(listOffsetsApi, {
   async handle(request, context) {
+    const isolation = request.isolationLevel === READ_COMMITTED ? "committed" : "uncommitted";
     const topics = [];
     for (const { name, partitions } of request.topics) {
       const duplicates = duplicateIndexes(partitions);
@@ -31,7 +33,7 @@ export const listOffsetsHandler = defineHandler(listOffsetsApi, {
         responses.push(
           duplicates.has(partition.partitionIndex)
             ? failed(partition, KAFKA_ERRORS.INVALID_REQUEST)
-            : await listOne(name, partition, context),
+            : await listOne(name, partition, isolation, context),
         );
       }
       topics.push({ name, partitions: responses });
@@ -49,13 +51,14 @@ export const listOffsetsHandler = defineHandler(listOffsetsApi, {
 async function listOne(
   topic: string,
   partition: RequestedPartition,
+  isolation: Isolation,
   { broker, apiVersion, onInternalError }: RequestContext,
 ): Promise<PartitionResponse> {
   const { partitionIndex, timestamp, currentLeaderEpoch } = partition;
   const spec = specOf(timestamp, apiVersion);
   if (spec === null) return failed(partition, KAFKA_ERRORS.UNSUPPORTED_VERSION);
   try {
-    const found = await broker.listOffset(topic, partitionIndex, spec, currentLeaderEpoch);
+    const found = await broker.listOffset(topic, partitionIndex, spec, currentLeaderEpoch, isolation);
     const response = { partitionIndex, errorCode: KAFKA_ERRORS.NONE };
     if (found === null) return response;
     const { timestamp: foundTimestamp, offset, epoch } = found;

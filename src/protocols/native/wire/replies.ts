@@ -75,6 +75,8 @@ export const describeTopicReply = z.lazy(() =>
         start: count,
         end: count,
         highWatermark: count,
+        /** Present while a transaction is open. */
+        lastStable: count.optional(),
         bytes: count,
         offline: text.optional(),
         corruption: text.optional(),
