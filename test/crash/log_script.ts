@@ -3,12 +3,13 @@ import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
+import { buildMarkerBatch } from "../../src/records/transaction_marker.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import { digestOf } from "./ledger.ts";
 import type { PartitionRef, ProduceRequested } from "./ledger.ts";
 import { type HostedLog, LOG_SETTINGS, LOG_TOPIC, type LogHost, logSut, SEGMENTS_HOST } from "./log_sut.ts";
 import { Script } from "./script.ts";
-import type { SutFactory } from "./system_under_test.ts";
+import { storedRecords, type SutFactory } from "./system_under_test.ts";
 
 const PLACE: PartitionRef = { incarnation: 1, partition: 0 };
 
@@ -65,6 +66,25 @@ export class LogScript extends Script {
   /** Appends one batch of an idempotent producer. */
   async appendSequenced(epoch: number, producerId: bigint, count = 1): Promise<void> {
     await this.#append(epoch, this.records("one", count, 60), false, producerId);
+  }
+
+  /**
+   * Appends a marker (`7:commit`, `7:abort`) or a transactional batch of producer 7. The batch's value names the outcome
+   * that the scenario will give it (`7:committed`, `7:aborted`), which the checks after a crash rely on.
+   */
+  async appendTransactional(epoch: number, step: string): Promise<void> {
+    const [producer, text] = step.split(":") as [string, string];
+    const producerId = BigInt(producer);
+    const [record] = this.records(text, 1, 60);
+    const batch = text === "commit" || text === "abort"
+      ? buildMarkerBatch({ producerId, producerEpoch: 0, outcome: text }, record!.timestamp!)
+      : buildRecordBatch([record!], { nowMs: 0, isTransactional: true, ...this.#sequenceOf(producerId) });
+    const digests = storedRecords(batch, 0).map((stored) => digestOf(stored, epoch));
+    const request: ProduceRequested = { kind: "produce requested", place: PLACE, connection: "one", digests };
+    this.ledger.push(request);
+    const { baseOffset } = this.log.appendAsLeader(batch, epoch);
+    await this.log.flush();
+    this.ledger.push({ kind: "produce acked", request, first: baseOffset });
   }
 
   async #append(

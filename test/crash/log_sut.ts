@@ -10,6 +10,7 @@ import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { hasTransactionalRecords } from "../../src/records/transaction_marker.ts";
 import { createDurableLog, createJournalDirectory, openJournal } from "../storage/journal_fixture.ts";
 import { own } from "../storage/log_fixture.ts";
 import type { Observed, ObservedPartition } from "./observed.ts";
@@ -136,6 +137,7 @@ async function observeLog({ log, inspect }: HostedLog, nowMs: number): Promise<O
         ...epochContradictions(log, batches),
         ...await searchByTime(log, batches),
         ...producerContradictions(log, batches, nowMs),
+        ...await transactionContradictions(log, batches),
         ...await inspect(),
       ]
       : [],
@@ -187,6 +189,29 @@ async function searchByTime(log: PartitionLog, batches: readonly RecordBatch[]):
     contradictions.push(`the last batch does not end at ${ends}`);
   }
   return contradictions;
+}
+
+/** The last stable offset and committed reads must match the batches. See `LogScript.appendTransactional`. */
+async function transactionContradictions(log: PartitionLog, batches: readonly RecordBatch[]): Promise<string[]> {
+  const data = batches.filter(hasTransactionalRecords);
+  if (!batches.some(({ isTransactional }) => isTransactional)) return [];
+  const open = data.find(({ producerId, baseOffset }) =>
+    !batches.some((other) => other.isControl && other.producerId === producerId && other.baseOffset > baseOffset)
+  );
+  const lastStable = open?.baseOffset ?? log.endOffset;
+  if (log.lastStableOffset !== lastStable) {
+    return [`the last stable offset is ${log.lastStableOffset}, expected ${lastStable}`];
+  }
+  const read: RecordBatch[] = [];
+  for (let next = log.startOffset; next < lastStable; next = read.at(-1)!.endOffset) {
+    read.push(...await log.committed.read(next, READ_BYTES));
+  }
+  const isCommitted = (batch: RecordBatch): boolean =>
+    new TextDecoder().decode(storedRecords(batch, 0)[0]!.value!).startsWith("committed");
+  const [found, expected] = [read.filter(hasTransactionalRecords), data.filter(isCommitted)]
+    .map((each) => each.map(({ baseOffset }) => baseOffset));
+  const stable = expected!.filter((offset) => offset < lastStable);
+  return found!.join() === stable.join() ? [] : [`a committed read returns the batches ${found}, expected ${stable}`];
 }
 
 /** The producer state must match the log. It may include trimmed batches, but not truncated ones. */

@@ -22,6 +22,7 @@ import { topicDelete } from "./scenarios/topic_delete.ts";
 import { lsmLogTruncation } from "./scenarios/lsm_log_truncation.ts";
 import { lsmLogRecovery } from "./scenarios/lsm_log_recovery.ts";
 import { lsmLogTrim } from "./scenarios/lsm_log_trim.ts";
+import { journalTransactions, lsmLogTransactions, transactionLog } from "./scenarios/transaction_log.ts";
 import { trim } from "./scenarios/trim.ts";
 import { trimAfterCleanShutdown } from "./scenarios/trim_after_clean_shutdown.ts";
 import { truncate } from "./scenarios/truncate.ts";
@@ -54,6 +55,9 @@ export const SCENARIOS: readonly Scenario[] = [
   lsmLogTruncation,
   lsmLogRecovery,
   lsmLogTrim,
+  transactionLog,
+  journalTransactions,
+  lsmLogTransactions,
   keyLookup,
   keyLookupLsm,
   engines,

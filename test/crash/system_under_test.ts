@@ -4,6 +4,7 @@ import type { Platform } from "../../src/platform/platform.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import { isRecordsDecodeError, readRecords } from "../../src/records/read_records.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { markerOutcome } from "../../src/records/transaction_marker.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed, ObservedRecord } from "./observed.ts";
 
@@ -31,7 +32,13 @@ export function observedRecords(batches: readonly RecordBatch[], from: number): 
   );
 }
 
+/** A transaction marker is reported as a record whose value is its outcome, so that it is checked like any other. */
 export function storedRecords(batch: RecordBatch, from: number): StoredRecord[] {
+  const outcome = markerOutcome(batch);
+  if (outcome !== null) {
+    const value = new TextEncoder().encode(outcome);
+    return [{ offset: batch.baseOffset, timestamp: batch.maxTimestamp, key: null, value, headers: [] }];
+  }
   const plain = batch.codec === "snappy" ? { plain: decompressSnappy(batch.payload, DECOMPRESSED_BYTES_MAX) } : {};
   const records = readRecords(batch, { from, ...plain });
   if (isRecordsDecodeError(records)) {

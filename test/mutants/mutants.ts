@@ -15,6 +15,7 @@ import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
 import { TOKEN_MUTANTS } from "./token_mutants.ts";
+import { TRANSACTION_LOG_MUTANTS } from "./transaction_log_mutants.ts";
 import { LSM_MUTANTS } from "./lsm_mutants.ts";
 
 const RECOVERY = "src/storage/segments/recover_segments.ts";
@@ -274,6 +275,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LSM_MUTANTS,
   ...LSM_LOG_MUTANTS,
   ...JOURNAL_MUTANTS,
+  ...TRANSACTION_LOG_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
   ...PUSH_MUTANTS,

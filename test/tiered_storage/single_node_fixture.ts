@@ -4,6 +4,7 @@ import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { OffsetSpec } from "../../src/partitions/types.ts";
 import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
+import type { LocalReplica } from "../../src/cluster/local_replica.ts";
 import type { CommitPolicyFactory } from "../../src/cluster/partition_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
@@ -37,6 +38,10 @@ export class SingleNodeFixture extends OperatorFixture {
     await fixture.done(fixture.broker.createTopic("orders", { config: { "local.retention.bytes": "0" } }));
     for (const value of values) await fixture.upload(value);
     return fixture;
+  }
+
+  get replica(): LocalReplica {
+    return this.#ordersLog.owner as LocalReplica;
   }
 
   get disk(): FaultyDisk {

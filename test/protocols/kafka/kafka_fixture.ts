@@ -1,7 +1,6 @@
 /** A Kafka session over a real in-memory broker, with a client that encodes requests and decodes responses. */
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
-import type { Settings } from "../../../src/base/settings.ts";
 import { FetchSessions } from "../../../src/protocols/kafka/fetch_sessions.ts";
 import { HandlerRegistry } from "../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
@@ -41,7 +40,10 @@ export interface KafkaFixture extends AsyncDisposable {
   send<Q extends AnySchema>(api: KafkaApi<Q>, apiVersion: number, value: MessageInput<Q>): Promise<Uint8Array | null>;
 }
 
-export async function openKafka(options: Partial<Settings> = {}, disk?: FaultyDisk): Promise<KafkaFixture> {
+export async function openKafka(
+  options: Parameters<typeof openBroker>[0] = {},
+  disk?: FaultyDisk,
+): Promise<KafkaFixture> {
   const { broker, clock, ...opened } = await openBroker(options, disk);
   broker.setEndpoints({ id: 1, host: "broker.test", port: 9092, http: null });
   const internalErrors: string[] = [];
