@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
-import { batchOf, NOW_MS } from "./log_fixture.ts";
+import { FaultyDisk } from "./faulty_disk.ts";
+import { batchOf, newLog, NOW_MS, readAll, store } from "./log_fixture.ts";
 import { ENGINES, LogLifecycle } from "./log_lifecycle.ts";
 
 for (const engine of ENGINES) {
@@ -81,4 +82,20 @@ test("truncateFrom(): a full disk while writing the indexes does not fail the lo
   };
   await lifecycle.truncateFrom(6);
   assert.equal(lifecycle.log.failure, null);
+});
+
+test("truncateFrom(): reads of other segments do not close the sealed segment that becomes active", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, { segmentBytes: 100 }, undefined, false);
+  for (let seed = 0; seed < 9; seed += 1) await store(log, batchOf(seed));
+  const read = (from: number) => log.read(from, { maxBytes: 1, upTo: log.endOffset });
+  await read(7);
+  disk.before = async ({ operation }) => {
+    if (operation !== "remove") return;
+    disk.before = () => {};
+    for (let from = 0; from < 7; from += 1) await read(from);
+  };
+  log.truncateFrom(7);
+  await store(log, batchOf(9));
+  assert.equal((await readAll(log)).length, 8);
 });

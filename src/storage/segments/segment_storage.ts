@@ -115,6 +115,8 @@ export class SegmentStorage implements LogStorage {
   readonly #syncMutex = new Mutex();
   /** The sealed segments with open files, least recently used first. */
   readonly #openSealed = new Set<Segment>();
+  /** The segment that a truncation in progress makes active. Reads of other segments must not unload it. */
+  #truncationTarget: Segment | null = null;
   #isOpen = true;
 
   constructor(recovered: RecoveredSegments, settings: LogSettings) {
@@ -310,6 +312,8 @@ export class SegmentStorage implements LogStorage {
       target.compacted === null,
       () => `cannot truncate compacted segment ${target.logPath} at offset ${endOffset}`,
     );
+    this.#truncationTarget = target;
+    this.#openSealed.delete(target);
     await this.#startGeneration();
     await target.openForWriting();
     const position = await this.#positionOf(target, endOffset);
@@ -322,7 +326,7 @@ export class SegmentStorage implements LogStorage {
     // Sync before the next append, so that old batches cannot reappear after new ones.
     await target.file.sync();
     await this.disk.syncDirectory(this.directory);
-    this.#openSealed.delete(target);
+    this.#truncationTarget = null;
   }
 
   async #positionOf(segment: Segment, offset: Offset): Promise<number> {
@@ -633,7 +637,7 @@ export class SegmentStorage implements LogStorage {
    * memory.
    */
   markUsed(segment: Segment): void {
-    if (segment.isRetired || segment === this.active || !this.#isOpen) return;
+    if (segment.isRetired || segment === this.active || segment === this.#truncationTarget || !this.#isOpen) return;
     this.#openSealed.delete(segment);
     this.#openSealed.add(segment);
     for (const oldest of this.#openSealed) {
