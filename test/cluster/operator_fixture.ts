@@ -5,6 +5,7 @@ import { prepareRecovery, recoverUnsafely, type RecoveryPlan } from "../../src/b
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { produce, values } from "../broker/broker_fixture.ts";
 import { addressesOf, PeerWorld, type TestProcess } from "../server/peers/peer_world.ts";
+import type { BrokerHooks } from "../../src/partitions/types.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
 export interface OperatedNode extends TestProcess {
@@ -20,6 +21,8 @@ const SETTINGS = settingsWith({ data: "/data", scrubBytesPerSecond: 0, offsetsTo
 export class OperatorFixture extends PeerWorld {
   /** `BrokerHooks.pushKeys` for the brokers that start from now on. */
   pushKeys: readonly Uint8Array[] = [];
+  /** Further hooks for the brokers that start from now on, by host name. */
+  hooksOf: (name: string) => BrokerHooks = () => ({});
 
   /** Starts a broker. It is standalone if `list` is null. */
   launch(name: string, list: string | null, disk = new FaultyDisk(), overrides: Partial<Settings> = {}): OperatedNode {
@@ -35,7 +38,9 @@ export class OperatorFixture extends PeerWorld {
         ? null
         : await joinCluster(node.platform, { ...settings, cluster: addressesOf(list) }, hooks);
       const clustered = cluster === null ? {} : { cluster, log: hooks.log };
-      node.broker = (await Broker.open(node.platform, settings, { ...clustered, pushKeys: this.pushKeys })).broker;
+      node.broker =
+        (await Broker.open(node.platform, settings, { ...this.hooksOf(name), ...clustered, pushKeys: this.pushKeys }))
+          .broker;
       node.broker.setEndpoints({
         id: cluster?.directory.nodeId ?? settings.nodeId,
         host: name,

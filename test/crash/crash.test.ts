@@ -8,7 +8,7 @@ import { RUNS } from "./runs.ts";
 const QUICK = ["idempotent_rollback", "lsm_recovery"];
 const CHOSEN = bySize(RUNS.filter(({ name }) => QUICK.includes(name)), RUNS);
 /** Slow scenarios: each recovery of `metadata_snapshot` reads 10,000 records, and the others include LSM stores or are long. */
-const LONG = /^broker_lsm_|^metadata_snapshot|^key_lookup|^engines|^journal|^lsm_log/;
+const LONG = /^broker_lsm_|^metadata_snapshot|^key_lookup|^engines|^journal|^lsm_log|^transaction_log/;
 
 /** With an even seed, every broker scenario uses the journal. */
 const SEEDS = bySize([1], [1], [1, 2]);

@@ -44,8 +44,8 @@ export const TRANSACTION_LOG_MUTANTS: readonly Mutant[] = [
     ``,
   ]),
   mutant("transactions: a read does not start again after a compaction", LOG_TESTS, [
-    "src/storage/compaction/log_compactor.ts",
-    `log.log.committed.invalidate();`,
+    "src/storage/committed_reader.ts",
+    `this.#invalidations += 1;`,
     ``,
   ]),
   mutant("transactions: retention passes the last stable offset", LOG_TESTS, [

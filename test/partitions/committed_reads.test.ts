@@ -73,7 +73,13 @@ test("Fetch and ListOffsets follow the isolation level, and Fetch lists no abort
     const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
     const listed = await kafka.call(listOffsetsApi, 7, { replicaId: -1, isolationLevel, topics });
     const partitions = [{ partition: 0, fetchOffset: 5, partitionMaxBytes: 10_000 }];
-    const request = { isolationLevel, maxWaitMs: 0, minBytes: 0, topics: [{ topic: "orders", partitions }] };
+    const request = {
+      isolationLevel,
+      maxWaitMs: 0,
+      minBytes: 0,
+      forgottenTopicsData: [],
+      topics: [{ topic: "orders", partitions }],
+    };
     const fetched = (await kafka.call(fetchApi, 12, request)).responses[0]!.partitions[0]!;
     const { highWatermark, lastStableOffset, abortedTransactions, records } = fetched;
     const { offset } = listed.topics[0]!.partitions[0]!;
@@ -162,7 +168,7 @@ test("tiered storage: an open transaction delays uploads, and aborted records st
   };
   // The markers of the last two transactions are in a later segment.
   await append("9:y 9:abort 7:x 8:b");
-  assert.equal(await fixture.offset("earliest-pending"), 1);
+  assert.deepEqual([await fixture.offset("earliest-pending"), fixture.keys(".log").length], [1, 1]);
   await append("7:abort 8:commit 7:c 7:commit");
   assert.deepEqual([await fixture.offset("earliest-local"), await fixture.values()], [9, "abc"]);
   await fixture.restart({ restore: true }, new FaultyDisk());

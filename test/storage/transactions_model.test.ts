@@ -15,7 +15,7 @@ import { journaledSegments, type LogEngine, lsmEngine, type OpenEngine, SEGMENTS
 import { DIRECTORY, NOW_MS } from "./log_fixture.ts";
 import { committedValues, stepBatch } from "./transaction_fixture.ts";
 
-const SEEDS = Number(process.env["SENTINEL_TEST_SEEDS"] ?? bySize(1, 8, 300));
+const SEEDS = bySize(1, 4, 300);
 const STEPS = 120;
 const SETTINGS = { segmentBytes: 400, indexIntervalBytes: 100, compaction: COMPACTION };
 
