@@ -102,6 +102,7 @@ export const ERRORS = {
   producer_fenced: define(409, 90, false, "The producer was fenced by a newer one with the same transactional id"),
   unknown_transactional_id: define(404, 105, false, "The transactional id does not exist"),
   transaction_abortable: define(409, 120, false, "The transaction must be aborted"),
+  unstable_offset_commit: define(409, 88, true, "An open transaction has committed an offset for the partition"),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;

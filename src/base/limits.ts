@@ -499,6 +499,13 @@ export const LIMITS = {
   groupSessionTimeoutMsMax: 1_800_000,
   /** Metadata stored with a committed offset: Kafka's offset.metadata.max.bytes. */
   offsetMetadataBytesMax: 4_096,
+  /**
+   * The estimated size of a group's pending transactional offsets. The offsets and the lease tombstones that are written
+   * in one batch with them each have the same limit, so that the batch stays below `batchBytesMax`.
+   */
+  pendingOffsetsBytesMax: 20 * MIB,
+  /** How often a group verifies a write while transactions of its id keep completing. The client then retries. */
+  groupVerificationAttemptsMax: 3,
   /** Coordinator appends queued for an internal partition. Further requests get a retriable error. */
   internalAppendsQueuedMax: 10_000,
   /** The backoff before a coordinator reloads after a failed append. It doubles while the failures continue. */

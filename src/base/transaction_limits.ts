@@ -37,4 +37,18 @@ export const TRANSACTION_LIMITS = {
   patternCharsMax: 1_024,
   /** Matching yields to the event loop after this long. */
   patternSliceMs: 5,
+  /** How long a one-shot transaction may take to pin its leases and append its records. */
+  oneShotTimeoutMs: 10_000,
+  /** How long its response then waits for the markers. With the above, below the 30 s timeout of the HTTP client. */
+  oneShotCompletionMsMax: 5_000,
+  /** Concurrent one-shot transactions without an idempotency key, in the cluster. Each takes a random free id. */
+  oneShotIdsMax: 4_096,
+  /** How many ids such a transaction tries before it gets 429. */
+  oneShotIdAttemptsMax: 8,
+  /** Idempotency keys of one-shot transactions per partition of `__transactions`, about 600 bytes each. */
+  oneShotKeysMax: 65_536,
+  /** A key counts once more for this many offset ranges in its stored result. */
+  oneShotRangesPerKey: 8,
+  /** Interval between checks for expired idempotency keys. */
+  oneShotKeyCheckMs: 60_000,
 } as const;

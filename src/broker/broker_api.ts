@@ -2,6 +2,7 @@
 import { CLUSTER_OPERATIONS, CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { GROUP_OPERATIONS, GROUP_RPCS } from "./operations/groups.ts";
+import { ONE_SHOT_OPERATIONS, ONE_SHOT_RPCS } from "./operations/one_shot.ts";
 import type { Operation } from "./operations/operation.ts";
 import { LEASE_OPERATIONS, QUEUE_OPERATIONS, QUEUE_RPCS } from "./operations/queues.ts";
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
@@ -13,6 +14,7 @@ import { TRANSACTION_OPERATIONS, TRANSACTION_RPCS } from "./operations/transacti
 /** The operations that clients can call. A nested table becomes a namespace, as in `broker.groups.join(…)`. */
 export const CLIENT_OPERATIONS = {
   ...RECORD_OPERATIONS,
+  ...ONE_SHOT_OPERATIONS,
   ...TOPIC_OPERATIONS,
   ...CLUSTER_OPERATIONS,
   keys: KEY_OPERATIONS,
@@ -27,6 +29,7 @@ export const CLIENT_OPERATIONS = {
 export const INTERNAL_OPERATIONS = {
   records: RECORD_RPCS,
   dedup: DEDUP_RPCS,
+  oneShot: ONE_SHOT_RPCS,
   scheduler: SCHEDULER_RPCS,
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,

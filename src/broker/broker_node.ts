@@ -12,6 +12,7 @@ import { GroupService, type GroupServiceOptions } from "../coordinator/group/gro
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
 import { PushService } from "../coordinator/subscription/push_service.ts";
+import { OneShotExecutor } from "../coordinator/transaction/one_shot.ts";
 import { TransactionService } from "../coordinator/transaction/transaction_service.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
@@ -49,9 +50,9 @@ import { Relay } from "./forwarding/relay.ts";
 import { nodeListeners } from "./node_listeners.ts";
 import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
-import { GROUP_OPERATIONS } from "./operations/groups.ts";
+import { GROUP_OPERATIONS, GROUP_RPCS } from "./operations/groups.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
-import { LEASE_OPERATIONS, retainedOffsets } from "./operations/queues.ts";
+import { LEASE_OPERATIONS, QUEUE_RPCS, retainedOffsets } from "./operations/queues.ts";
 import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { TRANSACTION_RPCS } from "./operations/transactions.ts";
@@ -115,6 +116,7 @@ export class BrokerNode {
   readonly #hooks: BrokerHooks;
   readonly #maintenance: Maintenance;
   readonly #relay: Relay | null;
+  #oneShot: OneShotExecutor | null = null;
   #monitor: ReplicationMonitor | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
   #hasCaughtUp = false;
@@ -161,7 +163,7 @@ export class BrokerNode {
     const syncMetadata = member && (() => this.controllerClient.sync());
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
-    this.groups = new GroupService({ ...coordinators, random, settings, ...this.#queueAccess() });
+    this.groups = new GroupService({ ...coordinators, random, settings, ...this.#groupAccess() });
     this.transactions = this.#createTransactionService();
     const routing = { router: { sha256: platform.sha256, partitioner }, leaderOf: this.leaderOfReplica };
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup, ...routing });
@@ -279,6 +281,10 @@ export class BrokerNode {
 
   // -- For operations -------------------------------------------------------------------------------------------------
 
+  get oneShot(): OneShotExecutor {
+    return this.#oneShot ??= this.#createOneShotExecutor();
+  }
+
   assertRunning(): void {
     if (this.isClosing) throw new SentinelError("shutting_down", "The broker is shutting down");
   }
@@ -354,10 +360,14 @@ export class BrokerNode {
     return new Forwarder({ node, peers: this.#relay, view: member?.view, metadata, clock, methods, isCutOff });
   }
 
-  #queueAccess(): Pick<GroupServiceOptions, "actAs" | "leaderLagsMs"> {
+  #groupAccess(): Pick<GroupServiceOptions, "actAs" | "leaderLagsMs" | "transactionClient"> {
     return {
       actAs: (owner) => this.actAs(owner),
       leaderLagsMs: (lags) => this.router.run(GROUP_OPERATIONS.lagsMs, [lags]),
+      transactionClient: {
+        verify: (...args) => this.router.run(TRANSACTION_RPCS.verifyTransaction, args),
+        isActive: (ref) => this.router.run(TRANSACTION_RPCS.isTransactionActive, [ref.transactionalId, ref]),
+      },
     };
   }
 
@@ -380,9 +390,22 @@ export class BrokerNode {
       requireFeature: () => this.requireFeature("transactions", "use transactions"),
       allocateProducerId: () => router.run(RECORD_RPCS.nextProducerId, []),
       writeTxnMarker: (...args) => router.run(TRANSACTION_RPCS.writeTxnMarker, args),
-      // No request stores transactional state in a group yet.
-      completeGroup: () => Promise.resolve(),
+      completeGroup: (...args) => router.run(GROUP_RPCS.completeGroupTransaction, args),
       onError: (error) => this.#onBackgroundError(error),
+    });
+  }
+
+  #createOneShotExecutor(): OneShotExecutor {
+    const { router } = this;
+    return new OneShotExecutor({
+      clock: this.clusterClock,
+      allocateProducerId: () => router.run(RECORD_RPCS.nextProducerId, []),
+      route: ({ topic, records }) => {
+        const known = mustGet(this.topics, topic);
+        return { topicId: known.entry.topicId, runs: this.produceService.routeAndValidate(known, records) };
+      },
+      append: (...args) => router.run(RECORD_RPCS.appendRecords, args),
+      pinLeases: (...args) => router.run(QUEUE_RPCS.pinLeases, args),
     });
   }
 

@@ -61,15 +61,17 @@ export const acquiredLeasesSchema = z.lazy(() =>
   })
 );
 
+export const leaseAckSchema = z.lazy(() =>
+  z.strictObject({
+    lease,
+    upTo: offset.optional().describe("Last offset to acknowledge. Without upTo and offsets, acknowledges all records"),
+    offsets,
+  })
+);
+
 export const updateLeasesBodySchema = z.lazy(() =>
   z.strictObject({
-    acks: z.array(z.strictObject({
-      lease,
-      upTo: offset.optional().describe(
-        "Last offset to acknowledge. Without upTo and offsets, acknowledges all records",
-      ),
-      offsets,
-    })).default([]),
+    acks: z.array(leaseAckSchema).default([]),
     nacks: z.array(z.strictObject({
       lease,
       offsets,

@@ -206,7 +206,7 @@ function expectedOffsetOf(exchange: Exchange, partition: PartitionId | undefined
  * Parses `Idempotency-Key: "<key>"`, a structured field string (RFC 8941) that may be followed by the parameter `;retry`.
  * Without the parameter, the quotes are optional. The broker validates the key itself.
  */
-function idempotencyKeyOf(exchange: Exchange): { readonly key: string; readonly isRetryKey: boolean } | null {
+export function idempotencyKeyOf(exchange: Exchange): { readonly key: string; readonly isRetryKey: boolean } | null {
   const text = exchange.request.headers.get(IDEMPOTENCY_KEY)?.trim();
   if (text === undefined) return null;
   const quoted = /^"(.*)"(; *retry)?$/.exec(text);

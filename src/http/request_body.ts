@@ -102,7 +102,16 @@ export async function readValidated<Schema extends z.ZodType>(
   schema: Schema,
 ): Promise<z.output<Schema>> {
   const { value, bytes } = await readDocument(reader, exchange);
-  const parsed = validateDocument(schema, value, bytes.length, REPORTED_ERRORS_MAX);
+  return validated(schema, value, bytes.length);
+}
+
+/** Validates a parsed body of `sizeBytes`, like `readValidated`. */
+export function validated<Schema extends z.ZodType>(
+  schema: Schema,
+  value: unknown,
+  sizeBytes: number,
+): z.output<Schema> {
+  const parsed = validateDocument(schema, value, sizeBytes, REPORTED_ERRORS_MAX);
   if ("data" in parsed) return parsed.data;
   const errors = parsed.issues.map((issue) => ({
     pointer: issue.path.map((name) => `/${name}`).join(""),

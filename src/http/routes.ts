@@ -82,6 +82,7 @@ import {
   transactionListSchema,
   transactionsQuerySchema,
 } from "./transaction_admin_routes.ts";
+import { executeTransaction, transactionBodySchema, transactionResultSchema } from "./transaction_routes.ts";
 
 /** The response body for each status: a schema, a media type, or null for no body. */
 export type ResponseSchemas = Readonly<Record<number, z.ZodType | string | null>>;
@@ -149,6 +150,16 @@ export const ROUTES: readonly Route[] = [
     acceptsIdempotencyKey: true,
     responses: { 200: schemas.produceResponseSchema, 202: schemas.noQuerySchema },
     handle: produceRaw,
+  },
+  {
+    method: "POST",
+    path: "/v1/transactions",
+    operationId: "executeTransaction",
+    summary: "Append records to several topics and acknowledge jobs atomically",
+    body: transactionBodySchema,
+    acceptsIdempotencyKey: true,
+    responses: { 200: transactionResultSchema },
+    handle: executeTransaction,
   },
   {
     method: "GET",

@@ -49,6 +49,8 @@ export const SCHEDULED_TOPIC_CONFIG: TopicConfig = {
 export const TRANSACTIONS_TOPIC_CONFIG: TopicConfig = {
   ...OFFSETS_TOPIC_CONFIG,
   "durability": "fsync",
+  // Every idempotency key leaves a tombstone, which a new coordinator has to replay.
+  "delete.retention.ms": "3600000",
   "segment.bytes": "16777216",
 };
 

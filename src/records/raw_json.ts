@@ -37,25 +37,40 @@ export function findRawValues(document: Uint8Array, location: ValueLocation): re
   const readRecord = (): Uint8Array | null => location.value === "record" ? reader.takeValue() : readValueField(reader);
   if (location.records === "document") return [readRecord()];
   if (location.records === "list") return readList(reader, readRecord);
-  let texts: readonly (Uint8Array | null)[] = [];
-  readFields(reader, (name) => {
-    // The last duplicate key wins, as in `JSON.parse`.
-    if (name === "records" && reader.next() === OPEN_BRACKET) texts = readList(reader, readRecord);
-    else reader.skipValue();
-  });
-  return texts;
+  return readListField(reader, "records", readRecord);
 }
 
-function readList(reader: JsonScanner, readRecord: () => Uint8Array | null): readonly (Uint8Array | null)[] {
-  const texts: (Uint8Array | null)[] = [];
+/** Like `findRawValues`, for each write of a transaction: `{"writes": [{"records": […]}]}`. */
+export function findRawWriteValues(document: Uint8Array): readonly (readonly (Uint8Array | null)[])[] {
+  const reader = new JsonScanner(document);
+  return readListField(reader, "writes", () => readListField(reader, "records", () => readValueField(reader)));
+}
+
+/** Consumes a value, and returns the items of its list `field` if it has one. */
+function readListField<Item>(reader: JsonScanner, field: string, readItem: () => Item): readonly Item[] {
+  let items: readonly Item[] = [];
+  if (reader.next() !== OPEN_BRACE) {
+    reader.skipValue();
+    return items;
+  }
+  readFields(reader, (name) => {
+    // The last duplicate key wins, as in `JSON.parse`.
+    if (name === field && reader.next() === OPEN_BRACKET) items = readList(reader, readItem);
+    else reader.skipValue();
+  });
+  return items;
+}
+
+function readList<Item>(reader: JsonScanner, readItem: () => Item): readonly Item[] {
+  const items: Item[] = [];
   reader.next();
   reader.at += 1;
   while (reader.next() !== CLOSE_BRACKET && !reader.isAtEnd) {
-    texts.push(readRecord());
+    items.push(readItem());
     if (reader.next() === COMMA) reader.at += 1;
   }
   reader.at += 1;
-  return texts;
+  return items;
 }
 
 function readValueField(reader: JsonScanner): Uint8Array | null {
@@ -107,15 +122,15 @@ class JsonScanner {
     return this.#bytes[this.at] ?? 0;
   }
 
-  /** Consumes a field name. Returns null, without decoding it, if it cannot be `value` or `records`. */
+  /** Consumes a field name. Returns null, without decoding it, if it cannot be `value`, `writes` or `records`. */
   takeName(): string | null {
     const start = this.at;
     const isEscaped = this.#skipString();
     const length = this.at - start - 2;
-    if (!isEscaped && length !== "value".length && length !== "records".length) return null;
+    if (!isEscaped && (length < "value".length || length > "records".length)) return null;
     let name = "";
     for (let at = start; at < this.at; at++) name += String.fromCharCode(this.#bytes[at]!);
-    // An escaped name could be anything. Non-ASCII bytes are decoded incorrectly, but neither target name has any.
+    // An escaped name could be anything. Non-ASCII bytes are decoded incorrectly, but no target name has any.
     return isEscaped ? String(JSON.parse(name)) : name.slice(1, -1);
   }
 

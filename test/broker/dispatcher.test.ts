@@ -26,6 +26,7 @@ const RPC_NAMES = words(`
   abortInPartition abortTransaction addGroupToTransaction addPartitionsToTransaction describeTransaction endTransaction
   initTransactions isTransactionActive isTransactionPrepared listTransactions verifyTransaction writeTxnMarker
   appendDeduplicated hasDedupIds probeDeduplication
+  completeGroupTransaction executeTransaction pinLeases
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
 const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");

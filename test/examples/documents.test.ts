@@ -34,6 +34,11 @@ test("docs/queues.md examples print the output shown in their comments", async (
   }
 });
 
+test("docs/transactions.md example writes its job's output", async () => {
+  await using broker = await startBroker();
+  await runExample((await examplesOf("docs/transactions.md", "Transactions over HTTP"))[0]!, broker.http);
+});
+
 test("README queue example processes its job, and stops on SIGTERM", async () => {
   await using broker = await startBroker();
   const [example] = await examplesOf("README.md", "As a job queue");

@@ -262,8 +262,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("group assignment sent before it is durable", "offset_commits", [
     "src/coordinator/group/group_state_machine.ts",
-    `    const acknowledged = this.#log.append(records);`,
-    `    let acknowledged = this.#log.append(records);
+    `    const acknowledged = this.#log.append(records, { reloadOnFailure, sync });`,
+    `    let acknowledged = this.#log.append(records, { reloadOnFailure, sync });
     acknowledged.catch(() => {});
     if (records[0]?.type === "group") acknowledged = Promise.resolve();`,
   ]),

@@ -76,6 +76,8 @@ export class FakeBroker implements BrokerApi {
     cancel: () => Promise.reject(new SentinelError("unknown_scheduled_record", "Nothing is scheduled")),
     ownCount: 0,
   };
+  readonly executeTransaction: BrokerApi["executeTransaction"] = noTransactions;
+  readonly authorizeTransactions = (): void => {};
   readonly transactions: BrokerApi["transactions"] = {
     isEnabled: false,
     findCoordinator: noTransactions,

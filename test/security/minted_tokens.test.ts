@@ -68,6 +68,28 @@ test("signing keys survive a restart and a snapshot", async () => {
   deepEqual(store.signingKeys(), [description]);
 });
 
+test("a minted token can run a transaction only on its own topics and groups, with its own idempotency keys", async () => {
+  await using server = await openTokenServer();
+  const { mint } = await server.createKey(["write topic chat-*"]);
+  const rules = [rule("write topic chat-1")];
+  const [ada, bob] = [await mint({ rules, sub: "ada" }), await mint({ rules, sub: "bob" })];
+  const write = (topic: string) => ({ topic, records: [{ value: 1 }] });
+  const send = (token: string, body: object) =>
+    server.http("/v1/transactions", token, {
+      method: "POST",
+      body: JSON.stringify(body),
+      headers: { "idempotency-key": "k" },
+    });
+  equal(await outcomeOf(await send(ada, { writes: [write("chat-1"), write("chat-2")] })), "403 forbidden_topic");
+  equal(await outcomeOf(await send(ada, { group: "g", acks: [{ lease: "x" }] })), "403 forbidden_group");
+  const replayed = async (token: string) => {
+    const response = await send(token, { writes: [write("chat-1")] });
+    equal(response.status, 200);
+    return response.headers.has("idempotency-replayed");
+  };
+  deepEqual([await replayed(ada), await replayed(bob), await replayed(ada)], [false, false, true]);
+});
+
 test("a minted token can do only what both it and its key allow", async () => {
   await using server = await openTokenServer();
   const { mint } = await server.createKey(["read topic chat-*", "deny read topic chat-2"]);

@@ -21,6 +21,7 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
   SyncGroup: ["read group"],
   DescribeGroups: ["describe group"],
   ListGroups: ["describe group"],
+  TxnOffsetCommit: ["write transactional_id", "read group", "read topic"],
   // Clients send these three before they are authenticated.
   ApiVersions: [],
   SaslHandshake: [],
@@ -171,6 +172,7 @@ export const HTTP_ACLS: Readonly<Record<string, readonly string[]>> = {
   // Create and Write are checked on the dead-letter topic, and are required only to move records there.
   "POST /v1/groups/:group/leases": ["create topic", "describe topic", "read group", "read topic", "write topic"],
   "POST /v1/groups/:group/ack": ["read group"],
+  "POST /v1/transactions": ["read group", "write topic"],
   // AlterConfigs on the topics is required only for retainUnfinished. The response describes the group.
   "PUT /v1/groups/:group": [
     "alter_configs group",

@@ -266,6 +266,11 @@ export const HTTP_BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/groups/:group/redrive": { topic: "orders" },
   "POST /v1/groups/:group/purge": { topic: "orders" },
   "POST /v1/groups/:group/ack": { acks: [{ lease: "orders:0:1:0123456789abcdef" }] },
+  "POST /v1/transactions": {
+    writes: [{ topic: "orders", records: [{ key: "a", value: "a" }] }],
+    group: "orders",
+    acks: [{ lease: "orders:0:1:0123456789abcdef" }],
+  },
 };
 
 const QUERIES: Readonly<Record<string, string>> = {

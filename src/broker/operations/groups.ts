@@ -4,6 +4,7 @@
  */
 import { partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import type {
   CommitOptions,
   CommitPartition,
@@ -13,6 +14,7 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "../../coordinator/group/groups_api.ts";
+import type { TxnClaim } from "../../coordinator/group/group_transactions.ts";
 import { withLeaderEndOffsets } from "../../coordinator/group/lag.ts";
 import {
   type GroupListing,
@@ -103,6 +105,27 @@ export const GROUP_OPERATIONS = {
     intercept: async (caller, [groupId, member, partitions, options], next) => {
       const allowed = partitions.filter(({ topic }) => caller.authorize("read", "topic", topic) === null);
       return withDeniedPartitions(partitions, allowed, await next([groupId, member, allowed, options]));
+    },
+  }),
+
+  /** Also requires Read on each topic. Only Kafka clients call this, and they find the coordinator themselves. */
+  commitTransactionalOffsets: operation({
+    handle: (
+      node: BrokerNode,
+      groupId: string,
+      member: MemberIdentity,
+      partitions: readonly CommitPartition[],
+      transaction: TxnClaim,
+      options?: Pick<CommitOptions, "owner">,
+    ) => node.groups.commitTransactionalOffsets(groupId, member, partitions, transaction, options),
+    acl: (caller, [groupId, , , { transactionalId }]) =>
+      caller.authorize("write", "transactional_id", transactionalId) ?? caller.authorize("read", "group", groupId),
+    denied: (error, [, , partitions]) => partitions.map(({ topic, partition }) => ({ topic, partition, error })),
+    withOwner: ([groupId, member, partitions, claim], owner) => [groupId, member, partitions, claim, { owner }],
+    route: "local",
+    intercept: async (caller, [groupId, member, partitions, ...rest], next) => {
+      const allowed = partitions.filter(({ topic }) => caller.authorize("read", "topic", topic) === null);
+      return withDeniedPartitions(partitions, allowed, await next([groupId, member, allowed, ...rest]));
     },
   }),
 
@@ -218,6 +241,14 @@ export const GROUP_OPERATIONS = {
 };
 
 export const GROUP_RPCS = {
+  completeGroupTransaction: internalOperation({
+    handle: (node: BrokerNode, groupId: string, ref: TxnRef, outcome: TxnOutcome) =>
+      node.groups.completeTransaction(groupId, ref, outcome),
+    route: "group_coordinator",
+    rpcName: "completeGroupTransaction",
+    idempotent: true,
+  }),
+
   listLocalGroups: internalOperation({ handle: listLocalGroups, route: "explicit", rpcName: "listGroups" }),
 
   lags: internalOperation({ handle: groupLags, ...ofGroup("lags"), idempotent: true }),

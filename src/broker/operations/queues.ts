@@ -3,6 +3,7 @@ import type { Operation as AclOperation } from "../../base/acl_rule.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { TxnClaim } from "../../coordinator/group/group_transactions.ts";
 import { deadLetterTopic } from "../../coordinator/group/lease/dead_letters.ts";
 import { isNoOp } from "../../coordinator/group/lease/lease_changes.ts";
 import type {
@@ -14,7 +15,12 @@ import type {
   QueueStatus,
 } from "../../coordinator/group/lease/leases_api.ts";
 import { QUEUE_DEFAULTS, type QueueSettings } from "../../coordinator/group/lease/queue_settings.ts";
-import { type ChangeOutcome, type LeaseChange, parseLeaseToken } from "../../coordinator/group/lease/types.ts";
+import {
+  type ChangeOutcome,
+  type LeaseAck,
+  type LeaseChange,
+  parseLeaseToken,
+} from "../../coordinator/group/lease/types.ts";
 import { OFFSETS_TOPIC } from "../../metadata/internal_topics.ts";
 import { recordBytes } from "../../records/build_batch.ts";
 import type { StoredRecord } from "../../records/record.ts";
@@ -143,6 +149,14 @@ export const QUEUE_OPERATIONS = {
 };
 
 export const QUEUE_RPCS = {
+  pinLeases: internalOperation({
+    handle: (node: BrokerNode, groupId: string, transaction: TxnClaim, acks: readonly LeaseAck[]) =>
+      node.groups.pinLeases(groupId, transaction, acks),
+    route: "group_coordinator",
+    rpcName: "pinLeases",
+    idempotent: true,
+  }),
+
   acquire: internalOperation({
     handle: acquireLocally,
     route: "explicit",

@@ -28,16 +28,12 @@ export async function appendRecords(
   encoded: readonly Uint8Array[],
   { partition, idempotencyKey, idempotent = true, signal }: AppendOptions,
 ): Promise<AppendOutcome[]> {
-  const { codec, keys } = transport;
-  const key = idempotencyKey ?? (idempotent ? keys.next() : null);
-  const isRetryKey = key !== null && idempotencyKey === undefined;
+  const { codec } = transport;
+  const { key, headers, retryForMs } = idempotencyOf(transport, idempotencyKey, idempotent);
   const request = {
     method: "POST",
     path: pathWith(`${topicPath(topic)}/records`, { partition }),
-    headers: {
-      "content-type": codec.bodyType,
-      ...(key === null ? {} : { "idempotency-key": quoted(key) + (isRetryKey ? ";retry" : "") }),
-    },
+    headers: { "content-type": codec.bodyType, ...headers },
     body: codec.joinRecords(encoded),
     signal,
   };
@@ -50,16 +46,27 @@ export async function appendRecords(
       // A retry with the same idempotency key appends only the records that are still missing.
       partial = outcomes;
       throw failure;
-    }, isRetryKey ? Math.min(transport.retryForMs, RETRY_KEY_MS_MAX) : transport.retryForMs);
+    }, retryForMs);
   } catch (thrown) {
     if (partial !== null && thrown instanceof ClientError) return partial;
     throw thrown;
   }
 }
 
-/** Formats a structured field string (RFC 9651 §3.3.3). */
-function quoted(key: string): string {
-  return `"${key}"`;
+/** Returns a request's idempotency key, its header, and how long the request can safely be retried. */
+export function idempotencyOf(
+  { keys, retryForMs }: HttpTransport,
+  callerKey: string | undefined,
+  generatesKey: boolean,
+) {
+  const key = callerKey ?? (generatesKey ? keys.next() : null);
+  const isRetryKey = key !== null && callerKey === undefined;
+  return {
+    key,
+    // A structured field string (RFC 9651 §3.3.3).
+    headers: key === null ? {} : { "idempotency-key": `"${key}"${isRetryKey ? ";retry" : ""}` },
+    retryForMs: isRetryKey ? Math.min(retryForMs, RETRY_KEY_MS_MAX) : retryForMs,
+  };
 }
 
 interface ProduceResponse {

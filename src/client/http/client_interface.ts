@@ -140,6 +140,23 @@ export interface Client {
    */
   queue<Data = unknown>(topic: string, options?: QueueOptions): Queue<Data>;
   /**
+   * Appends records to any topics and acknowledges jobs, all or nothing. Resolves with the position of each record, by
+   * write. Transient errors are retried without creating duplicates. A job that it has acknowledged never runs again,
+   * even if the handler then throws, so each job's output is written exactly once.
+   *
+   * @throws {ClientError} `lease_fenced` if a job is no longer held. It was given to another worker or is finished,
+   * possibly by an attempt of this call whose response was lost. Otherwise the same errors as {@link Client.produce}.
+   *
+   * @example
+   * ```ts
+   * client.queue<{ total: number }>("orders").work(async (job) => {
+   *   const invoice = { value: { order: job.id, total: job.data.total } };
+   *   await client.transact({ writes: [{ topic: "invoices", records: [invoice] }], acks: [job] });
+   * });
+   * ```
+   */
+  transact(transaction: Transaction, options?: TransactOptions): Promise<RecordMetadata[][]>;
+  /**
    * Returns a key-value view of a compacted topic. Sends no request. Reuse the result, because it caches records.
    *
    * @example
@@ -279,6 +296,23 @@ export interface ProduceOptions extends CallOptions {
   readonly idempotencyKey?: string | undefined;
   /** The partition for records that do not specify one. */
   readonly partition?: number | undefined;
+}
+
+/** What {@link Client.transact} applies atomically. */
+export interface Transaction {
+  /** The records to append. They cannot have a `dedupId`. */
+  readonly writes?: readonly { readonly topic: string; readonly records: readonly RecordInput[] }[] | undefined;
+  /** The jobs to acknowledge, which must be of one group. */
+  readonly acks?: readonly Pick<Job, "receipt">[] | undefined;
+}
+
+/** Options for {@link Client.transact}. */
+export interface TransactOptions extends CallOptions {
+  /**
+   * Deduplicates the transaction for 24 hours: calls with the same key and content commit once, and get the same result.
+   * Has 1 to 255 visible ASCII characters. It is not needed for the retries of one call, or with `acks`.
+   */
+  readonly idempotencyKey?: string | undefined;
 }
 
 /** Options for {@link Client.producer}. */
@@ -613,6 +647,18 @@ export interface Job<Data = unknown> {
   readonly record: StoredRecord;
   /** Aborts when the handler should give up, because the job has timed out or may be running elsewhere. */
   readonly signal: AbortSignal;
+  /** Lets {@link Client.transact} acknowledge this delivery. */
+  readonly receipt: JobReceipt;
+}
+
+/** Identifies one delivery of a job, as `POST /v1/transactions` needs it. */
+export interface JobReceipt {
+  readonly group: string;
+  /** The token of the lease that holds the job. */
+  readonly lease: string;
+  readonly offset: number;
+  /** Called by {@link Client.transact}, so that the job is not also acknowledged or retried when its handler ends. */
+  readonly track?: ((committed: Promise<unknown>) => void) | undefined;
 }
 
 /**

@@ -21,12 +21,15 @@ import type {
   RecordMetadata,
   StoredRecord,
   Table,
+  Transaction,
+  TransactOptions,
 } from "./client_interface.ts";
 import { JsonTopicView, withJsonValues } from "./json_topic.ts";
 import { KeyTable } from "./key_table.ts";
 import { consumePages, readPage } from "./page_reader.ts";
 import { JobQueue } from "./queue.ts";
 import type { RecordCodec } from "./record_codec.ts";
+import { transact } from "./transact.ts";
 import { type ClientPlatform, HttpTransport } from "./transport.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
@@ -62,6 +65,10 @@ export class HttpClient implements Client {
 
   producer(topic: string, options: ProducerOptions = {}): Producer {
     return new BatchingProducer(this.#transport, topic, options);
+  }
+
+  transact(transaction: Transaction, options: TransactOptions = {}): Promise<RecordMetadata[][]> {
+    return transact(this.#transport, transaction, options);
   }
 
   read(topic: string, options: ReadOptions = {}): Promise<Page> {

@@ -1,6 +1,6 @@
 /** Jobs and the errors with which a handler controls their retries. Polling and push workers both use them. */
 import { ClientError } from "./client_error.ts";
-import type { Job, StoredRecord } from "./client_interface.ts";
+import type { Job } from "./client_interface.ts";
 
 /** The broker's maximum retry delay: 12 hours. */
 export const RETRY_DELAY_MS_MAX = 43_200_000;
@@ -61,11 +61,11 @@ export function failureOf(thrown: unknown): JobFailure {
 }
 
 /** Creates the job for a record. Throws `NonRetryable` if the value is not JSON, which no retry can change. */
-export function jobOf<Data>(id: string, attempt: number, record: StoredRecord, signal: AbortSignal): Job<Data> {
+export function jobOf<Data>(job: Omit<Job, "data">): Job<Data> {
   try {
-    return { id, data: record.json<Data>(), attempt, record, signal };
+    return { ...job, data: job.record.json<Data>() };
   } catch (cause) {
-    throw new NonRetryable(`The value of job ${id} is not JSON. Add jobs with enqueue, or produce JSON`, { cause });
+    throw new NonRetryable(`The value of job ${job.id} is not JSON. Add jobs with enqueue, or produce JSON`, { cause });
   }
 }
 

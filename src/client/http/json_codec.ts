@@ -30,17 +30,7 @@ export const jsonCodec: RecordCodec = {
   streamType: "application/x-ndjson",
 
   encodeRecord(record: RecordInput, schedule?: Schedule): Uint8Array {
-    const { key, value, headers, timestamp, partition, dedupId } = normalizeRecord(record);
-    const fields = {
-      ...(isBytes(key) ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
-      ...(isBytes(value) ? { valueB64: encodeBase64(value) } : { value }),
-      headers: headers.map(([name, content]) => [name, headerToJson(content)]),
-      timestamp,
-      partition,
-      dedupId,
-      ...schedule,
-    };
-    return new TextEncoder().encode(JSON.stringify(fields));
+    return new TextEncoder().encode(JSON.stringify(recordJson(record, schedule)));
   },
 
   joinRecords(encoded) {
@@ -71,6 +61,19 @@ export const jsonCodec: RecordCodec = {
     });
   },
 };
+
+export function recordJson(record: RecordInput, schedule?: Schedule): object {
+  const { key, value, headers, timestamp, partition, dedupId } = normalizeRecord(record);
+  return {
+    ...(isBytes(key) ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
+    ...(isBytes(value) ? { valueB64: encodeBase64(value) } : { value }),
+    headers: headers.map(([name, content]) => [name, headerToJson(content)]),
+    timestamp,
+    partition,
+    dedupId,
+    ...schedule,
+  };
+}
 
 function parse(bytes: Uint8Array): unknown {
   return JSON.parse(new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes));

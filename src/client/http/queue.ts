@@ -62,7 +62,12 @@ export class JobQueue<Data> implements Queue<Data> {
 
   work(handler: JobHandler<Data>, options: WorkOptions<Data> = {}): QueueWorker {
     checkOptions("work", options, ["concurrency", "timeoutMs", "graceMs", "drain", "signal", "onError"]);
-    return new PollingWorker(this.#transport, { topic: this.topic, groupPath: this.#groupPath }, handler, options);
+    return new PollingWorker(
+      this.#transport,
+      { topic: this.topic, group: this.group, groupPath: this.#groupPath },
+      handler,
+      options,
+    );
   }
 
   async configure(settings: QueueSettings, { signal }: CallOptions = {}): Promise<void> {

@@ -59,6 +59,10 @@ interface Run<Data> {
   cancelTimer: Cancel;
   /** Whether the lease could not be renewed. The broker accepts a late ack until it has redelivered the job. */
   isLost: boolean;
+  /** Set while a transaction is acknowledging the job. Resolves when that has succeeded or failed. */
+  transaction?: Promise<unknown> | undefined;
+  /** Whether a transaction has acknowledged the job. */
+  isCommitted?: true;
 }
 
 export class PollingWorker<Data> implements QueueWorker {
@@ -66,6 +70,7 @@ export class PollingWorker<Data> implements QueueWorker {
   readonly #transport: HttpTransport;
   readonly #clock: Clock;
   readonly #topic: string;
+  readonly #group: string;
   readonly #groupPath: string;
   readonly #handler: JobHandler<Data>;
   readonly #options: WorkOptions<Data>;
@@ -89,7 +94,7 @@ export class PollingWorker<Data> implements QueueWorker {
 
   constructor(
     transport: HttpTransport,
-    { topic, groupPath }: { readonly topic: string; readonly groupPath: string },
+    { topic, group, groupPath }: Readonly<Record<"topic" | "group" | "groupPath", string>>,
     handler: JobHandler<Data>,
     options: WorkOptions<Data>,
   ) {
@@ -97,6 +102,7 @@ export class PollingWorker<Data> implements QueueWorker {
     this.#transport = transport;
     this.#clock = transport.platform.clock;
     this.#topic = topic;
+    this.#group = group;
     this.#groupPath = groupPath;
     this.#handler = handler;
     this.#options = options;
@@ -243,10 +249,15 @@ export class PollingWorker<Data> implements QueueWorker {
       try {
         const id = jobId(this.#topic, lease.topic, record);
         const handler = this.#handler;
-        await handler(run.job = jobOf(id, lease.attempt, record, run.aborter.signal));
-        this.#acknowledge(lease, run);
+        const track = (committed: Promise<unknown>): void => this.#track(lease, run, committed);
+        const receipt = { group: this.#group, lease: lease.token, offset: record.offset, track };
+        await handler(run.job = jobOf({ id, attempt: lease.attempt, record, signal: run.aborter.signal, receipt }));
+        if (run.transaction) await run.transaction;
+        if (!run.isCommitted) this.#acknowledge(lease, run);
       } catch (thrown) {
-        this.#fail(lease, run, thrown, failureOf(thrown));
+        if (run.transaction) await run.transaction;
+        if (run.isCommitted) this.#report(thrown, run.job);
+        else this.#fail(lease, run, thrown, failureOf(thrown));
       }
     }
     this.#busy -= 1;
@@ -262,6 +273,13 @@ export class PollingWorker<Data> implements QueueWorker {
       this.#fail(lease, run, error, failureOf(error));
     });
     return run;
+  }
+
+  #track(lease: Lease<Data>, run: Run<Data>, committed: Promise<unknown>): void {
+    run.transaction = committed.then(() => {
+      run.isCommitted = true;
+      this.#endRun(lease, run);
+    }, () => run.transaction = undefined);
   }
 
   #acknowledge(lease: Lease<Data>, run: Run<Data>): void {
@@ -327,6 +345,8 @@ export class PollingWorker<Data> implements QueueWorker {
   #lose(lease: Lease<Data>, error: unknown): void {
     this.#releaseWaiting(lease);
     for (const run of lease.running) {
+      // The broker rejects the renewal of records that a transaction has taken.
+      if (run.transaction) continue;
       this.#endRun(lease, run);
       run.isLost = true;
       run.aborter.abort(error);

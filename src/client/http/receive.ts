@@ -26,6 +26,8 @@ export interface ReceiverPlatform {
 }
 
 interface Delivery {
+  readonly group: string;
+  readonly lease: string;
   readonly ordering: string;
   readonly records: readonly { readonly id: string; readonly attempt: number }[];
 }
@@ -45,13 +47,22 @@ export function createReceiver<Data, Env>(
     const delivery = deliveryOf(body);
     if (delivery === null) return new Response("The body is not a delivery of jobs", { status: 400 });
     return await runJobs(delivery, request.signal, async (item) => {
+      const { id, attempt } = item;
+      let isCommitted: Promise<boolean> | undefined;
+      const track = (committed: Promise<unknown>): void => {
+        const earlier = isCommitted;
+        isCommitted = committed.then(() => true, () => earlier ?? false);
+      };
       try {
-        await handler(jobOf<Data>(item.id, item.attempt, jsonCodec.storedRecord(item), request.signal), env as Env);
+        const record = jsonCodec.storedRecord(item);
+        const receipt = { group: delivery.group, lease: delivery.lease, offset: record.offset, track };
+        await handler(jobOf<Data>({ id, attempt, record, signal: request.signal, receipt }), env as Env);
+        await isCommitted;
         return null;
       } catch (thrown) {
         // A failing error callback must not hide the results of the other jobs.
         await Promise.resolve().then(() => onError(thrown, item.id)).catch(platform.logError);
-        return failureOf(thrown);
+        return await isCommitted ? null : failureOf(thrown);
       }
     });
   };

@@ -1,10 +1,12 @@
 /**
- * A group as a pure state machine: its committed offsets, its leases and queue settings, and a `Membership` that
+ * A group as a pure state machine: its committed and pending offsets, its leases and queue settings, and a `Membership` that
  * implements the group's protocol. Its inputs are requests, time and append results; its outputs (`drainEffects`) are
  * responses and records to append. An offset commit is acknowledged only after its record is committed to the log.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import { emptyQueueShares, GroupLeases, type LeasesReset, type QueueShares } from "./lease/group_leases.ts";
 import { ClassicGroup } from "./classic_group.ts";
 import { CONSUMER_PROTOCOL_TYPE, writeAssignment, writeSubscription } from "./consumer_protocol.ts";
@@ -31,6 +33,7 @@ import {
 import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
 import { InvalidRecords } from "./invalid_records.ts";
 import type { Membership, MembershipDescription } from "./membership.ts";
+import { type PendingChange, PendingOffsets, recordBytesMax } from "./pending_offsets.ts";
 
 /** Totals over all groups of one coordinator shard. */
 export type GroupTotals = OffsetTotals & { readonly queues: QueueShares };
@@ -48,6 +51,7 @@ export interface GroupOffset {
 export class Group {
   readonly groupId: string;
   readonly offsets: GroupOffsets;
+  readonly pending: PendingOffsets;
   readonly leases: GroupLeases;
   /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
   readonly invalidRecords = new InvalidRecords();
@@ -59,6 +63,7 @@ export class Group {
   constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
     this.groupId = groupId;
     this.offsets = new GroupOffsets(groupId, totals);
+    this.pending = new PendingOffsets(groupId);
     this.leases = new GroupLeases(groupId, settings, this.#effects, this.offsets, totals.queues);
     this.#settings = settings;
     this.#membership = new ClassicGroup(groupId, settings, this.#effects);
@@ -85,7 +90,8 @@ export class Group {
   get isRemovable(): boolean {
     if (this.#effects.writesInFlight > 0) return false;
     if (this.#isDeleted) return true;
-    return this.#membership.isUnused && this.offsets.isEmpty && this.leases.isEmpty && this.invalidRecords.isEmpty;
+    return this.#membership.isUnused && this.offsets.isEmpty && this.pending.isEmpty && this.leases.isEmpty &&
+      this.invalidRecords.isEmpty;
   }
 
   /** Returns and clears the pending effects. */
@@ -106,6 +112,7 @@ export class Group {
     this.invalidRecords.supersede([record]);
     if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
     else if (record.type === "group") this.#membership.restore(record, now);
+    else if (record.type === "pending offsets") this.pending.restore(record);
     else this.leases.restore(record, now);
   }
 
@@ -149,7 +156,8 @@ export class Group {
     if (this.state === "Dead" || this.leases.isSuspended || !this.invalidRecords.isEmpty) {
       return "coordinator_unavailable";
     }
-    return this.state === "Empty" ? null : "inconsistent_group_protocol";
+    if (this.state !== "Empty") return "inconsistent_group_protocol";
+    return this.pending.isEmpty ? null : "coordinator_unavailable";
   }
 
   /** Fails a request with `error`. */
@@ -172,13 +180,8 @@ export class Group {
     this.#membership.onOffsetCommit(request.memberId, now);
     const { offsets } = request;
     if (offsets.length === 0) return this.#effects.reply(requestId, done(null));
-    this.offsets.beginCommit(offsets);
-    const leases = this.leases.reset(offsets);
-    this.#effects.append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], (failure) => {
-      this.offsets.completeCommit(offsets, failure === null);
-      leases.settle(failure === null);
-      this.#effects.reply(requestId, done(failure));
-    });
+    if (!this.#canSupersede(offsets)) return this.reject(requestId, "too_large");
+    this.#appendOffsets(offsets, this.pending.supersede(offsets), requestId);
   }
 
   /** Whether a member or a worker consumes this topic, in which case its offsets must not be deleted. */
@@ -189,11 +192,13 @@ export class Group {
 
   /** Deletes committed offsets. The caller must check `isSubscribedTo` first. */
   deleteOffsets(partitions: readonly TopicPartition[], requestId: RequestId): void {
+    if (!this.#canSupersede(partitions)) return this.reject(requestId, "too_large");
     this.#appendTombstones(partitions, (failure) => this.#effects.reply(requestId, done(failure)));
   }
 
   /** Removes the committed offsets of deleted topics. */
   removeDeletedTopicOffsets(isTopicDeleted: (offset: GroupOffset) => boolean): void {
+    this.#removePending(({ topic, committed }) => isTopicDeleted({ topic, topicId: committed.topicId }));
     this.#removeOffsets(
       this.offsets.partitions().filter(({ topic, partition }) =>
         isTopicDeleted({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
@@ -203,21 +208,24 @@ export class Group {
 
   /** Removes the committed offsets of a topic that was just deleted. */
   onTopicDeleted(topic: string): void {
+    this.#removePending((offset) => offset.topic === topic);
     this.#removeOffsets(this.offsets.partitionsOf(topic));
   }
 
   /**
-   * Deletes the group and its committed offsets. Fails if it has members. A queue with settings is deleted even if it has
-   * active leases, but only if `settingsPolicy` allows it. Any other group must have none.
+   * Deletes the group and its committed offsets. Fails if it has members or pending offsets. A queue with settings is
+   * deleted even if it has active leases, but only if `settingsPolicy` allows it. Any other group must have none.
    */
   delete(requestId: RequestId, now: Now, settingsPolicy: SettingsPolicy = "keep"): void {
     if (this.state === "Dead") return this.#effects.reply(requestId, done("unknown_group"));
+    if (!this.pending.isEmpty) return this.reject(requestId, "group_not_empty");
     if (this.leases.hasSettings && this.state === "Empty") {
       if (settingsPolicy !== "delete") {
         return this.reject(requestId, settingsPolicy === "keep" ? "group_not_empty" : "forbidden_group");
       }
       return this.leases.whenIdle((later) => {
         if (this.state === "Dead") return this.reject(requestId, "unknown_group");
+        if (!this.pending.isEmpty) return this.reject(requestId, "group_not_empty");
         this.#deleteGroup(later, (failure) => this.#effects.reply(requestId, done(failure)));
       }, now);
     }
@@ -230,6 +238,7 @@ export class Group {
   /** Deletes expired offsets, and deletes the group once it is empty and has no offsets left (KIP-211). */
   expire(now: Now): void {
     if (this.state === "Dead" || !this.invalidRecords.isEmpty || this.leases.hasSettings) return;
+    if (!this.pending.isEmpty) return;
     const expired = this.offsets.expired(
       now.wallMs,
       this.#settings.offsetsRetentionMinutes * 60_000,
@@ -240,6 +249,43 @@ export class Group {
       this.#effects.writesInFlight === 0 && expired.length === this.offsets.count;
     if (shouldDelete) this.#deleteGroup(now, () => {});
     else if (expired.length > 0) this.#appendTombstones(expired, () => {});
+  }
+
+  // -- Transactions -------------------------------------------------------------------------------------------------
+
+  /** The transactions that have pending offsets or pinned leases. */
+  get openTransactions(): TxnRef[] {
+    return [...[...this.pending.transactions].map(({ ref }) => ref), ...this.leases.pinningTransactions];
+  }
+
+  /** Stores pending offsets. The member is validated now, because it may have been fenced while `ref` was verified. */
+  commitTransactional(ref: TxnRef, request: CommitRequest, requestId: RequestId, now: Now): void {
+    const error = this.validateOffsetCommit(request, true, now);
+    if (error !== null || request.offsets.length === 0) return this.#effects.reply(requestId, done(error));
+    // The batch that commits the transaction must never be too large, because it is retried forever.
+    const bytes = this.pending.bytes + recordBytesMax(this.groupId + ref.transactionalId, request.offsets);
+    if (Math.max(bytes, this.#leaseTombstoneBytes) > LIMITS.pendingOffsetsBytesMax) {
+      return this.reject(requestId, "too_large");
+    }
+    this.#append([], this.pending.add(ref, request.offsets), () => this.#effects.reply(requestId, done(null)));
+  }
+
+  /** Applies a transaction's outcome to its pending offsets or pinned leases. Responds after an fsync in any case. */
+  completeTransaction(ref: TxnRef, outcome: TxnOutcome, requestId: RequestId, now: Now): void {
+    const completeOffsets = (): void => {
+      const change = this.pending.complete(ref, outcome);
+      this.#appendOffsets(change.committed, change, requestId);
+    };
+    if (this.pending.has(ref) || this.leases.isEmpty) return completeOffsets();
+    const isPinned = this.leases.isPinnedBy(ref);
+    if (this.state === "Dead" || this.leases.isSuspended || (isPinned && !this.invalidRecords.isEmpty)) {
+      return this.reject(requestId, "coordinator_unavailable");
+    }
+    this.leases.unpin(ref, outcome, now, (failure) => {
+      // Without pins, the leases may have had nothing to append.
+      if (failure === null && !isPinned) completeOffsets();
+      else this.#effects.reply(requestId, done(failure));
+    });
   }
 
   // -- Listing and describing ---------------------------------------------------------------------------------------
@@ -264,6 +310,47 @@ export class Group {
   }
 
   // -- Records ------------------------------------------------------------------------------------------------------
+
+  /** Appends `records` in one batch with a change to the pending offsets, which may be empty. */
+  #append(
+    records: readonly GroupRecord[],
+    pending: PendingChange,
+    onComplete: (failure: ErrorCode | null) => void,
+  ): void {
+    if (pending.records.length === 0) return this.#effects.append(records, onComplete);
+    const onDurable = (): void => {
+      pending.onDurable();
+      onComplete(null);
+    };
+    this.#effects.appendOrReload([...records, ...pending.records], onDurable, true);
+  }
+
+  #appendOffsets(offsets: readonly OffsetToCommit[], pending: PendingChange, requestId: RequestId): void {
+    this.offsets.beginCommit(offsets);
+    const leases = this.leases.reset(offsets);
+    this.#append([...offsets.map((offset) => this.#offsetRecord(offset)), ...leases.records], pending, (failure) => {
+      this.offsets.completeCommit(offsets, failure === null);
+      leases.settle(failure === null);
+      this.#effects.reply(requestId, done(failure));
+    });
+  }
+
+  /** A batch that changes pending offsets reloads the whole shard if it is too large, so that is checked first. */
+  #canSupersede(partitions: readonly TopicPartition[]): boolean {
+    return this.pending.isEmpty || recordBytesMax(this.groupId, partitions) <= LIMITS.pendingOffsetsBytesMax;
+  }
+
+  /** An upper bound on the size of the tombstones of all leases. It cannot grow while offsets are pending. */
+  get #leaseTombstoneBytes(): number {
+    let bytes = 0;
+    for (const leased of this.leases.all()) bytes += (leased.unfinished + 1) * recordBytesMax(this.groupId, [leased]);
+    return bytes;
+  }
+
+  #removePending(isSelected: (offset: OffsetToCommit) => boolean): void {
+    const change = this.pending.remove(isSelected);
+    if (change.records.length > 0) this.#append([], change, () => {});
+  }
 
   /**
    * Removes the offsets of a deleted topic from memory immediately, so that a new topic with the same name does not
@@ -293,7 +380,7 @@ export class Group {
       ...each,
       value: null,
     }));
-    this.#effects.append([...records, ...leases.records], (failure) => {
+    this.#append([...records, ...leases.records], this.pending.supersede(partitions), (failure) => {
       leases.settle(failure === null);
       if (failure === null) {
         for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);

@@ -11,6 +11,11 @@ import { offsetCommitKey, offsetCommitValue } from "../../schema/internal/offset
 import { isSchemaError } from "../../schema/message_schema.ts";
 import { decodeLeaseRecord, encodeLeaseRecord, LEASE_KEY } from "./lease/lease_records.ts";
 import { decodeQueueRecord, encodeQueueRecord, QUEUE_KEY } from "./lease/queue_record.ts";
+import {
+  decodePendingOffsetsRecord,
+  encodePendingOffsetsRecord,
+  PENDING_OFFSETS_KEY,
+} from "./pending_offsets_record.ts";
 import type { CommittedOffset, GroupRecord, StoredGroup } from "./types.ts";
 
 /** Each key starts with an int16 record type. Kafka has used both 0 and 1 for offset commits. */
@@ -50,6 +55,10 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
     const { key, value } = encodeQueueRecord(record);
     return { key: withType(QUEUE_KEY, key), value };
   }
+  if (record.type === "pending offsets") {
+    const { key, value } = encodePendingOffsetsRecord(record);
+    return { key: withType(PENDING_OFFSETS_KEY, key), value };
+  }
   if (record.type !== "offset") {
     const { key, value } = encodeLeaseRecord(record);
     return { key: withType(LEASE_KEY, key), value };
@@ -73,6 +82,7 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
   }
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (type === QUEUE_KEY) return decodeQueueRecord(body, value);
+  if (type === PENDING_OFFSETS_KEY) return decodePendingOffsetsRecord(body, value);
   if (!OFFSET_KEYS.includes(type)) return null;
   const read = offsetCommitKey.decode(body, KEY_VERSION);
   if (isSchemaError(read)) return { invalidReason: read.error };

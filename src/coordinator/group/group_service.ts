@@ -2,25 +2,29 @@
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import type { Settings } from "../../base/settings.ts";
 import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { Random } from "../../platform/random.ts";
 import { LeaseService } from "./lease/lease_service.ts";
-import type { QueueOptions } from "./lease/queue_context.ts";
+import { QueueHandle, type QueueOptions } from "./lease/queue_context.ts";
 import { QueueService } from "./lease/queue_service.ts";
+import type { LeaseAck } from "./lease/types.ts";
 import type { LeasesApi } from "./lease/leases_api.ts";
 import type { TopicRegistry } from "../../partitions/topic_registry.ts";
 import type { LeaderLookup } from "../runtime/coordinator_runtime.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupStateMachine } from "./group_state_machine.ts";
+import { GroupTransactions, type TransactionClient, type TxnClaim } from "./group_transactions.ts";
 import { addedWeight } from "./group_offsets.ts";
 import type { Group } from "./group.ts";
 import {
   type CommittedOffset,
   type GroupDescription,
+  groupError,
   joinFailure,
   type JoinResult,
   type LeaveOutcome,
@@ -36,6 +40,7 @@ import {
 import type {
   CommitOptions,
   CommitPartition,
+  FetchedOffset,
   FetchedOffsets,
   FetchOffsetsOptions,
   GroupLag,
@@ -53,6 +58,7 @@ export interface GroupServiceOptions
   readonly random: Random;
   readonly compression: Compression;
   readonly settings: Settings;
+  readonly transactionClient: TransactionClient;
   readonly onError: (error: SentinelError) => void;
 }
 
@@ -61,6 +67,8 @@ export class GroupService implements GroupsApi {
   readonly #options: GroupServiceOptions;
   readonly #coordinator: GroupCoordinator;
   readonly #timeLag: TimeLag;
+  readonly #queueOptions: QueueOptions;
+  readonly #transactions: GroupTransactions;
   readonly #leaseService: LeaseService;
   #topicCreation: Promise<ErrorCode | null> | null = null;
   #cancelExpiry: Cancel | null = null;
@@ -78,7 +86,9 @@ export class GroupService implements GroupsApi {
       onLoaded: (machine) => this.queues.onLoaded(machine),
     });
     const coordinator = this.#coordinator;
+    this.#transactions = new GroupTransactions(coordinator, options.transactionClient);
     const queueOptions: QueueOptions = { ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) };
+    this.#queueOptions = queueOptions;
     this.#leaseService = new LeaseService(queueOptions);
     this.queues = new QueueService(queueOptions, this.#leaseService);
   }
@@ -150,7 +160,37 @@ export class GroupService implements GroupsApi {
   ): Promise<PartitionOutcome[]> {
     const preparing = this.#prepareOnce(groupId);
     if (preparing !== null) await preparing;
+    return await this.#commit(this.#coordinator.of(groupId), groupId, identity, partitions, options, null);
+  }
+
+  async commitTransactionalOffsets(
+    groupId: string,
+    identity: MemberIdentity,
+    partitions: readonly CommitPartition[],
+    transaction: TxnClaim,
+    options: CommitOptions = {},
+  ): Promise<PartitionOutcome[]> {
+    if (partitions.length === 0) return [];
+    await this.#prepareOnce(groupId);
     const machine = this.#coordinator.of(groupId);
+    const commit = (ref: TxnRef) => this.#commit(machine, groupId, identity, partitions, options, ref);
+    const result = typeof machine === "string"
+      ? machine
+      : await this.#transactions.whenVerified(groupId, transaction, commit);
+    return typeof result === "string"
+      ? partitions.map(({ topic, partition }) => ({ topic, partition, error: result }))
+      : result;
+  }
+
+  /** Validates the offsets, and stores them as committed, or as pending in the transaction `ref`. */
+  async #commit(
+    machine: GroupStateMachine | ErrorCode,
+    groupId: string,
+    identity: MemberIdentity,
+    partitions: readonly CommitPartition[],
+    options: CommitOptions,
+    ref: TxnRef | null,
+  ): Promise<PartitionOutcome[]> {
     const group = this.#coordinator.get(groupId);
     const nowMs = this.#options.clock.nowMs();
     const { retentionMs = -1, owner = null } = options;
@@ -159,7 +199,7 @@ export class GroupService implements GroupsApi {
     const valid: OffsetToCommit[] = [];
     for (const requested of partitions) {
       const { topic, partition, offset, leaderEpoch, metadata } = requested;
-      const added = addedWeight(group?.offsets, requested);
+      const added = addedWeight(ref === null ? group?.offsets : undefined, requested);
       const error = typeof machine === "string" ? machine : this.#validateCommit(requested) ??
         (added > 0 && machine.checkOffsetCapacity(groupId, owner, weight + added) !== null
           ? "coordinator_unavailable"
@@ -184,20 +224,45 @@ export class GroupService implements GroupsApi {
       });
     }
     if (typeof machine === "string") return outcomes;
+    const request = { ...identity, offsets: valid };
     // Only a commit without a generation may create the group. If a member commits, its group must already exist.
     const result = await machine.change(
       groupId,
       identity.generation < 0,
-      (each, requestId, now) => each.commit({ ...identity, offsets: valid }, requestId, now),
+      (each, requestId, now) =>
+        ref === null ? each.commit(request, requestId, now) : each.commitTransactional(ref, request, requestId, now),
       owner,
     );
     return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: result.error } : outcome);
   }
 
+  /** Applies a transaction's outcome to the group. Idempotent. Resolves after fsync, or throws. */
+  async completeTransaction(groupId: string, ref: TxnRef, outcome: TxnOutcome): Promise<void> {
+    await this.whenLoaded(groupId);
+    const machine = this.#coordinator.of(groupId);
+    const completed = this.#transactions.complete(groupId, ref, outcome);
+    // The next record of a partition or key may now be available, or the lease may expire.
+    if (typeof machine !== "string" && machine.get(groupId)?.leases.isEmpty === false) {
+      this.#leaseService.wake(groupId);
+      this.#leaseService.timers.schedule(new QueueHandle(this.#queueOptions, machine, groupId));
+    }
+    await completed;
+  }
+
+  /**
+   * Pins the acknowledged records until the transaction ends. Idempotent. Resolves after fsync, or throws `lease_fenced`
+   * and pins nothing.
+   */
+  async pinLeases(groupId: string, transaction: TxnClaim, acks: readonly LeaseAck[]): Promise<void> {
+    const queue = await QueueHandle.open(this.#queueOptions, groupId);
+    const error = await this.#transactions.whenVerified(groupId, transaction, (ref) => queue.pin(ref, acks));
+    if (error !== undefined) throw groupError(error, groupId);
+  }
+
   async fetchOffsets(
     groupId: string,
     partitions: readonly TopicPartition[] | null,
-    { includeNegative = false }: FetchOffsetsOptions = {},
+    { includeNegative = false, requireStable = false }: FetchOffsetsOptions = {},
   ): Promise<FetchedOffsets> {
     await this.#coordinator.confirm(groupId);
     const machine = this.#stateMachineFor(groupId);
@@ -205,15 +270,22 @@ export class GroupService implements GroupsApi {
     const group = machine?.get(groupId);
     if (group?.invalidRecords.isEmpty === false) return { error: "coordinator_unavailable", offsets: [] };
     const isVisible = ({ offset }: CommittedOffset): boolean => includeNegative || offset >= 0;
+    const checkStable = (fetched: FetchedOffset): FetchedOffset =>
+      requireStable && group?.pending.isStable(fetched) === false
+        ? { ...fetched, committed: null, error: "unstable_offset_commit" }
+        : fetched;
     if (partitions !== null) {
       const offsets = partitions.map(({ topic, partition }) => {
         const committed = group?.offsets.get(topic, partition) ?? null;
         return { topic, partition, committed: committed !== null && isVisible(committed) ? committed : null };
       });
-      return { error: null, offsets };
+      return { error: null, offsets: offsets.map(checkStable) };
     }
     const all = [...group?.offsets.committed() ?? []];
-    return { error: null, offsets: all.filter(({ committed }) => isVisible(committed)).sort(byPartition) };
+    return {
+      error: null,
+      offsets: all.filter(({ committed }) => isVisible(committed)).sort(byPartition).map(checkStable),
+    };
   }
 
   async deleteOffsets(
@@ -343,6 +415,7 @@ export class GroupService implements GroupsApi {
     this.#cancelExpiry = this.#options.clock.after(this.#options.settings.offsetsExpiryCheckMs, () => {
       for (const machine of this.#coordinator.machines()) machine.expire();
       void this.queues.sweep();
+      void this.#transactions.sweep();
       this.#scheduleExpiry();
     });
   }

@@ -61,7 +61,7 @@ export class GroupShares {
   /** Charges the group's current size. A null `group` releases everything. */
   update(charge: GroupCharge, group: Group | null): void {
     this.#set(charge, "groups", group === null ? 0 : 1);
-    this.#set(charge, "offsets", group?.offsets.weight ?? 0);
+    this.#set(charge, "offsets", group === null ? 0 : group.offsets.weight + group.pending.weight);
     this.#set(charge, "memberBytes", group?.membership.memberBytes ?? 0);
   }
 

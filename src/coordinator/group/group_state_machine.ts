@@ -14,6 +14,7 @@ import { assert } from "../../base/assert.ts";
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import { type Cancel, type Clock, timeBoundsOf } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
@@ -80,6 +81,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   readonly #log: Pick<InternalLog<GroupRecord>, "append">;
   readonly #entries = new Map<string, Entry>();
   readonly #pendingRequests = new Map<RequestId, PendingRequest>();
+  readonly #groupsWithPending = new Set<string>();
   #nextRequestId: RequestId = 1;
   #isStopping = false;
   #isUnloaded = false;
@@ -187,9 +189,19 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     return this.#submit(entry, done, (requestId, now) => operation(entry.group, requestId, now));
   }
 
-  /** Deletes a deleted topic's committed offsets from every group. */
+  /** See `Group.completeTransaction`. The limit on groups does not apply, because a missing group is not kept. */
+  completeTransaction(groupId: string, ref: TxnRef, outcome: TxnOutcome): Promise<DoneResult> {
+    if (!this.#isUnloaded) this.#loadedGroup(groupId);
+    return this.change(
+      groupId,
+      false,
+      (group, requestId, now) => group.completeTransaction(ref, outcome, requestId, now),
+    );
+  }
+
+  /** Deletes a deleted topic's committed and pending offsets from every group. */
   onTopicDeleted(topic: string): void {
-    for (const groupId of [...this.totals.groupsByTopic.get(topic) ?? []]) {
+    for (const groupId of new Set([...this.totals.groupsByTopic.get(topic) ?? [], ...this.#groupsWithPending])) {
       const entry = this.#entries.get(groupId);
       if (entry === undefined) continue;
       entry.group.onTopicDeleted(topic);
@@ -232,7 +244,10 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
 
   *#topicIds(): IterableIterator<string> {
     for (const { group } of this.#entries.values()) {
-      for (const { committed: { topicId } } of group.offsets.committed()) if (topicId !== null) yield topicId;
+      const pending = [...group.pending.transactions].flatMap(({ offsets }) => offsets);
+      for (const { committed: { topicId } } of [...group.offsets.committed(), ...pending]) {
+        if (topicId !== null) yield topicId;
+      }
     }
   }
 
@@ -325,6 +340,8 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       else this.#append(entry, effect);
     }
     this.#options.shares.update(entry.charge, group.isRemovable || this.#isUnloaded ? null : group);
+    if (group.pending.isEmpty) this.#groupsWithPending.delete(group.groupId);
+    else this.#groupsWithPending.add(group.groupId);
     if (group.isRemovable) {
       if (this.#entries.get(group.groupId) === entry) this.#entries.delete(group.groupId);
       entry.timer?.();
@@ -340,7 +357,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   #append(entry: Entry, effect: Extract<GroupEffect, { kind: "append" }>): void {
-    const { write, reloadOnFailure } = effect;
+    const { write, reloadOnFailure, sync } = effect;
     const records = withOwner(effect.records, entry.charge.owner);
     const onAppended = (failure: ErrorCode | null): void => {
       // `onUnloaded` has already failed all pending requests.
@@ -349,7 +366,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       entry.group.appended(write, failure, this.now);
       this.#processEffects(entry);
     };
-    const acknowledged = this.#log.append(records, { reloadOnFailure });
+    const acknowledged = this.#log.append(records, { reloadOnFailure, sync });
     acknowledged.then(() => onAppended(null), (thrown: unknown) => onAppended(writeFailure(asSentinelError(thrown))));
   }
 

@@ -4,6 +4,7 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Epoch, NodeId, Offset, TimestampMs } from "../../base/ids.ts";
+import type { TxnClaim } from "./group_transactions.ts";
 import type { LeasesApi, QueuesApi } from "./lease/leases_api.ts";
 import type {
   CommittedOffset,
@@ -45,7 +46,7 @@ export interface PartitionOutcome extends TopicPartition {
 /** The result for one partition. `committed` is null if it has no committed offset. */
 export interface FetchedOffset extends TopicPartition {
   readonly committed: CommittedOffset | null;
-  /** Set if the caller is not authorized to describe the topic. */
+  /** `forbidden_topic` or `unstable_offset_commit`. */
   readonly error?: ErrorCode;
 }
 
@@ -74,6 +75,8 @@ export interface GroupList {
 export interface FetchOffsetsOptions {
   /** Also returns negative offsets, which only Kafka clients understand. By default they count as not committed. */
   readonly includeNegative?: boolean;
+  /** Returns `unstable_offset_commit` for each partition whose offset a transaction may still change (KIP-447). */
+  readonly requireStable?: boolean;
 }
 
 export interface GroupsApi {
@@ -107,6 +110,14 @@ export interface GroupsApi {
     identity: MemberIdentity,
     partitions: readonly CommitPartition[],
     options?: CommitOptions,
+  ): Promise<PartitionOutcome[]>;
+  /** Like `commitOffsets`, but the offsets are pending until the transaction ends. Resolves after fsync. */
+  commitTransactionalOffsets(
+    groupId: string,
+    identity: MemberIdentity,
+    partitions: readonly CommitPartition[],
+    transaction: TxnClaim,
+    options?: Pick<CommitOptions, "owner">,
   ): Promise<PartitionOutcome[]>;
   /** If `partitions` is null, returns all committed offsets, sorted. An unknown group has no offsets. */
   fetchOffsets(

@@ -24,6 +24,7 @@ export class InvalidRecords {
 }
 
 function keyOf(record: GroupRecord): string {
+  if (record.type === "pending offsets") return JSON.stringify([record.type, record.transactionalId]);
   if (record.type === "group" || record.type === "queue") return record.type;
   return JSON.stringify([record.type, record.topic, record.partition, record.type === "lease" ? record.generation : 0]);
 }

@@ -4,6 +4,7 @@ import type { Epoch, Offset, PartitionId, TimestampMs } from "../../base/ids.ts"
 import type { Settings } from "../../base/settings.ts";
 import { NO_BYTES } from "./group_members.ts";
 import type { LeaseDescription, LeaseRecord, QueueRecord } from "./lease/types.ts";
+import type { PendingOffsetsRecord } from "./pending_offsets.ts";
 
 /** Requests, results and effects of the classic consumer group state machine. */
 
@@ -177,6 +178,7 @@ export type GroupRecord =
     readonly partition: PartitionId;
     readonly value: CommittedOffset | null;
   }
+  | PendingOffsetsRecord
   | LeaseRecord
   | QueueRecord;
 
@@ -195,6 +197,7 @@ export type GroupEffect =
     readonly write: WriteId;
     readonly records: readonly GroupRecord[];
     readonly reloadOnFailure: boolean;
+    readonly sync: boolean;
   };
 
 export interface GroupListing {
@@ -276,24 +279,26 @@ export class GroupEffects {
     this.#effects.push({ kind: "reply", requestId, result });
   }
 
-  append(records: readonly GroupRecord[], onComplete: WriteOutcome): void {
-    this.#append(records, onComplete, false);
+  /** With `sync`, the append completes only after fsync, whatever the durability of the offsets topic. */
+  append(records: readonly GroupRecord[], onComplete: WriteOutcome, sync = false): void {
+    this.#append(records, onComplete, false, sync);
   }
 
   /**
    * Appends records that are already applied in memory and cannot be undone. If the append fails, the group is discarded
    * and loaded again from the log, and its pending requests fail with `not_coordinator`.
    */
-  appendOrReload(records: readonly GroupRecord[], onDurable: (now: Now) => void): void {
-    this.#append(records, (failure, now) => {
+  appendOrReload(records: readonly GroupRecord[], onDurable: (now: Now) => void, sync = false): void {
+    const onComplete: WriteOutcome = (failure, now) => {
       if (failure === null) onDurable(now);
-    }, true);
+    };
+    this.#append(records, onComplete, true, sync);
   }
 
-  #append(records: readonly GroupRecord[], onComplete: WriteOutcome, reloadOnFailure: boolean): void {
+  #append(records: readonly GroupRecord[], onComplete: WriteOutcome, reloadOnFailure: boolean, sync: boolean): void {
     const write = this.#nextWrite++;
     this.#writes.set(write, onComplete);
-    this.#effects.push({ kind: "append", write, records, reloadOnFailure });
+    this.#effects.push({ kind: "append", write, records, reloadOnFailure, sync });
   }
 
   appended(write: WriteId, failure: ErrorCode | null, now: Now): void {

@@ -40,6 +40,8 @@ export interface InternalAppendOptions {
    * all later appends, which may depend on this one, and the shard reloads the state machine.
    */
   readonly reloadOnFailure?: boolean;
+  /** Acknowledges the append only after fsync, whatever the topic's durability. */
+  readonly sync?: boolean;
 }
 
 interface QueuedAppend {
@@ -145,7 +147,7 @@ export class InternalLog<R> {
     }
     let acknowledged: Promise<unknown> | null = null;
     try {
-      acknowledged = replica.append([batch], { epoch }).acknowledged;
+      acknowledged = replica.append([batch], { epoch, sync: options.sync === true }).acknowledged;
       this.#inFlight.add(acknowledged);
       await acknowledged;
     } catch (thrown) {

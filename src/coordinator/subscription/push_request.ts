@@ -8,6 +8,8 @@ import { recordToJson } from "../../records/record_json.ts";
 
 export interface Delivery {
   readonly group: string;
+  /** The lease token, with which the endpoint can acknowledge the jobs in a transaction. */
+  readonly lease: string;
   readonly topic: string;
   readonly partition: PartitionId;
   readonly ordering: string;
@@ -24,9 +26,9 @@ const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Adds one `v1` signature (HMAC-SHA256) for each of `keys`. */
 export function pushRequestOf(delivery: Delivery, keys: readonly Uint8Array[], nowMs: TimestampMs): PushRequest {
-  const { group, topic, partition, ordering, attempt, jobs } = delivery;
+  const { group, lease, topic, partition, ordering, attempt, jobs } = delivery;
   const records = jobs.map(({ id, record }) => ({ id, attempt, ...recordToJson(record, partition) }));
-  const body = utf8(JSON.stringify({ group, topic, ordering, records }));
+  const body = utf8(JSON.stringify({ group, topic, ordering, lease, records }));
   // A retry of the same jobs has the same id.
   const digest = sha256(utf8(JSON.stringify([group, topic, ...jobs.map(({ id }) => id)])));
   const id = `msg_${encodeBase64Url(digest.subarray(0, 18))}`;

@@ -12,7 +12,7 @@ import { originOf } from "../group/lease/dead_letters.ts";
 import type { AcquiredLease, AcquireRequest, PendingLeases } from "../group/lease/leases_api.ts";
 import type { PushSettings } from "../group/lease/push_settings.ts";
 import { contentBytes } from "../group/lease/read_range.ts";
-import { type LeaseChange, parseLeaseToken } from "../group/lease/types.ts";
+import { type ChangeOutcome, type LeaseChange, parseLeaseToken } from "../group/lease/types.ts";
 import type { EndpointClient } from "./endpoint_client.ts";
 import { type JobOutcome, outcomeOf, type PushOutcome } from "./push_outcome.ts";
 import { pushRequestOf } from "./push_request.ts";
@@ -27,7 +27,7 @@ export interface PushedQueue {
   /** Whether the settings are unchanged and the owner may still read the lease. Either can change during a long poll. */
   mayDeliver(lease: AcquiredLease): boolean;
   /** Reaches the coordinator even if it has moved. */
-  change(changes: readonly LeaseChange[]): Promise<unknown>;
+  change(changes: readonly LeaseChange[]): Promise<readonly ChangeOutcome[]>;
   /** Includes the leases of requests that earlier subscriptions and coordinators sent. */
   heldLeases(): number;
   pause(): Promise<void>;
@@ -170,7 +170,7 @@ export class Subscription {
       if (outcome.health !== "failing" || this.#window.isProbing) this.#report(outcome.problem);
       // The response of an endpoint that has been replaced must not pause its successor.
       const pausing = outcome.isGone && !this.#isStopped ? queue.pause() : null;
-      const stored = queue.change(changesOf(lease, outcome.jobs));
+      const stored = this.#store(changesOf(lease, outcome.jobs));
       // The slot is free once the change is applied, because the next grant is written after it or with it.
       this.#wakeSoon();
       await Promise.all([pausing, stored]);
@@ -202,6 +202,15 @@ export class Subscription {
     }
   }
 
+  /** A change fails as a whole if a transaction has taken one of its jobs, so it is then repeated job by job. */
+  async #store(changes: readonly JobsChange[]): Promise<void> {
+    const { queue } = this.#options;
+    const outcomes = await queue.change(changes);
+    const rejected = changes.filter(({ offsets }, at) => offsets.length > 1 && outcomes[at]!.error === "lease_fenced");
+    const single = rejected.flatMap((change) => change.offsets.map((offset) => ({ ...change, offsets: [offset] })));
+    if (single.length > 0) await queue.change(single);
+  }
+
   async #post(lease: AcquiredLease): Promise<PushOutcome> {
     const { queue, settings, keys, client, clock } = this.#options;
     const { topic, sourceTopic = topic, partition, ordering, attempt } = lease;
@@ -210,7 +219,15 @@ export class Subscription {
       const origin = sourceTopic === topic ? null : originOf(record);
       return { id: origin === null ? `${topic}:${partition}:${record.offset}` : `${sourceTopic}:${origin}`, record };
     });
-    const delivery = { group: queue.groupId, topic: sourceTopic, partition, ordering, attempt, jobs };
+    const delivery = {
+      group: queue.groupId,
+      lease: lease.token,
+      topic: sourceTopic,
+      partition,
+      ordering,
+      attempt,
+      jobs,
+    };
     const { headers, body } = pushRequestOf(delivery, keys, clock.nowMs());
     const result = await client.post(headers, body, settings.timeoutMs);
     return outcomeOf(result, jobs.map(({ id }) => id), clock.nowMs());
@@ -239,8 +256,10 @@ export class Subscription {
   }
 }
 
+type JobsChange = LeaseChange & { readonly offsets: readonly number[] };
+
 /** Jobs that share an outcome object share a change, and so stay together in one lease. */
-function changesOf({ token, records }: AcquiredLease, outcomes: readonly JobOutcome[]): LeaseChange[] {
+function changesOf({ token, records }: AcquiredLease, outcomes: readonly JobOutcome[]): JobsChange[] {
   const claim = parseLeaseToken(token);
   const groups = Map.groupBy(records.map(({ offset }) => offset), (_, at) => outcomes[at]!);
   return [...groups].map(([outcome, offsets]) => ({ ...outcome, claim, offsets }));

@@ -82,9 +82,14 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   readonly #timers = new Map<string, Cancel>();
   readonly #completionWaiters = new Map<string, Set<() => void>>();
   readonly #ids = new FairShare(TRANSACTION_LIMITS.idsMax, "transactional ids in one partition of __transactions");
+  readonly #keys = new FairShare(
+    TRANSACTION_LIMITS.oneShotKeysMax,
+    "idempotency keys in one partition of __transactions",
+  );
   readonly #participants = new FairShare(TRANSACTION_LIMITS.shardParticipantsMax, "partitions in open transactions");
   readonly #waits = new FairShare(TRANSACTION_LIMITS.waitsMax, "waiting transaction requests");
   #cancelExpiry: Cancel | null = null;
+  #cancelKeyExpiry: Cancel | null = null;
   #reportedMs = -Infinity;
   #isUnloaded = false;
 
@@ -111,7 +116,8 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   onLoaded(): void {
     for (const [id, state] of this.#states) {
       this.#charge(state, 1);
-      this.#resume(id, state);
+      // Only the request that began a one-shot transaction can commit it, and it ran on the previous coordinator.
+      this.#resume(id, state.oneShot !== undefined && state.status === "Ongoing" ? { ...state, timeoutMs: 0 } : state);
     }
     this.#scheduleExpiry();
   }
@@ -119,6 +125,7 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   onUnloaded(): void {
     this.#isUnloaded = true;
     this.#cancelExpiry?.();
+    this.#cancelKeyExpiry?.();
     for (const cancel of this.#timers.values()) cancel();
     this.#timers.clear();
     for (const id of [...this.#completionWaiters.keys()]) this.#notifyCompletion(id);
@@ -354,10 +361,16 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   #admit(state: TransactionState | null, next: TransactionState | null): void {
     if (next !== null) {
       const { owner } = next;
-      if (state === null && this.#ids.available(owner) === 0 && !this.#evictIdleId(owner)) {
+      if (
+        state === null && next.oneShot === undefined && this.#ids.available(owner) === 0 && !this.#evictIdleId(owner)
+      ) {
         throw this.#report(
           this.#ids.error(owner, "Reuse transactional ids, or retry when some have been idle for an hour"),
         );
+      }
+      const addedKeys = (next.oneShot?.key?.weight ?? 0) - (state?.oneShot?.key?.weight ?? 0);
+      if (addedKeys > 0 && addedKeys > this.#keys.available(owner)) {
+        throw this.#keys.error(owner, "Retry when some have expired, or put more records in each transaction");
       }
       if (weightOf(next) - (state === null ? 0 : weightOf(state)) > this.#participants.available(owner)) {
         throw this.#report(this.#participants.error(owner, "End transactions sooner"));
@@ -369,7 +382,12 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
 
   #charge(state: TransactionState | null, sign: 1 | -1): void {
     if (state === null) return;
-    this.#ids.add(state.owner, sign);
+    // One-shot transactions without a key have a fixed number of ids.
+    if (state.oneShot === undefined) this.#ids.add(state.owner, sign);
+    else if (state.oneShot.key !== null) {
+      this.#keys.add(state.owner, sign * state.oneShot.key.weight);
+      this.#scheduleKeyExpiry();
+    }
     this.#participants.add(state.owner, sign * weightOf(state));
   }
 
@@ -386,7 +404,7 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   /** An eviction is fatal for the id's producer, so an owner evicts only its own ids. */
   #evictIdleId(owner: Owner): boolean {
     for (const [id, state] of this.#idleSince(TRANSACTION_LIMITS.idIdleMsMin)) {
-      if (state.owner !== owner) continue;
+      if (state.owner !== owner || state.oneShot !== undefined) continue;
       this.#delete([id]);
       return true;
     }
@@ -396,8 +414,22 @@ export class TransactionCoordinator implements CoordinatorStateMachine<Transacti
   #scheduleExpiry(): void {
     const { clock, idExpirationMs } = this.#options;
     this.#cancelExpiry = clock.after(Math.min(TRANSACTION_LIMITS.expiryCheckMs, idExpirationMs), () => {
-      this.#delete(Array.from(this.#idleSince(idExpirationMs), ([id]) => id));
+      this.#delete([...this.#idleSince(idExpirationMs)].flatMap(([id, { oneShot }]) => oneShot?.key ? [] : [id]));
       this.#scheduleExpiry();
+    });
+  }
+
+  #scheduleKeyExpiry(): void {
+    if (this.#isUnloaded) return;
+    const { clock } = this.#options;
+    this.#cancelKeyExpiry ??= clock.after(TRANSACTION_LIMITS.oneShotKeyCheckMs, () => {
+      const nowMs = expiryTimeOf(clock);
+      const expired = [...this.#idleSince(0)].filter(([, { oneShot, status, updatedMs }]) =>
+        oneShot?.key && (status === "CompleteAbort" || updatedMs + oneShot.key.windowMs <= nowMs)
+      );
+      this.#delete(expired.map(([id]) => id));
+      this.#cancelKeyExpiry = null;
+      if (this.#keys.used > 0) this.#scheduleKeyExpiry();
     });
   }
 

@@ -6,7 +6,7 @@ import { TRANSACTION_STATUSES, type TxnProducer } from "../../base/transaction.t
 import { decodeUtf8, encodeUtf8 } from "../../bytes/utf8.ts";
 import type { InternalFormat, InvalidRecord } from "../../cluster/internal_batch.ts";
 import type { RecordInput, StoredRecord } from "../../records/record.ts";
-import { EPOCH_MAX, type TransactionState } from "./transaction_state.ts";
+import { EPOCH_MAX, type OneShotState, type TransactionState } from "./transaction_state.ts";
 
 export interface TransactionRecord {
   readonly transactionalId: string;
@@ -59,5 +59,10 @@ function isValid(state: TransactionState): boolean {
     partitions.every(({ topic, topicId, partition }) =>
       isText(topic) && isText(topicId) && Number.isInteger(partition)
     ) &&
-    groups.every(isText);
+    groups.every(isText) && (state.oneShot === undefined || isValidOneShot(state.oneShot));
+}
+
+function isValidOneShot({ key, ranges }: OneShotState): boolean {
+  return ranges.flat().every((range) => range.length === 3 && range.every(Number.isSafeInteger)) &&
+    (key === null || (typeof key.fingerprint === "string" && [key.windowMs, key.weight].every(Number.isSafeInteger)));
 }

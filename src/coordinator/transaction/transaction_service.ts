@@ -219,6 +219,7 @@ export class TransactionService {
         throw new SentinelError(coordinator, "A transaction coordinator is changing");
       }
       for (const [id, state] of coordinator.states) {
+        if (state.oneShot !== undefined && !isInProgress(state)) continue;
         if (statuses?.includes(state.status) === false || producerIds?.has(producerOf(state).producerId) === false) {
           continue;
         }

@@ -12,7 +12,7 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
-import type { ProducerId, TimestampMs } from "../../base/ids.ts";
+import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import type {
   Participant,
   PartitionParticipant,
@@ -46,6 +46,18 @@ export interface TransactionState {
   readonly updatedMs: TimestampMs;
   /** The principal that created the id. */
   readonly owner: Owner;
+  /** Set if the id is used for one-shot transactions. */
+  readonly oneShot?: OneShotState;
+}
+
+/** Consecutive records of one partition. */
+export type OffsetRange = readonly [partition: PartitionId, first: Offset, count: number];
+
+export interface OneShotState {
+  /** The idempotency key, which is kept for `windowMs` after the commit and counts as `weight` keys. An abort frees it. */
+  readonly key: { readonly fingerprint: string; readonly windowMs: number; readonly weight: number } | null;
+  /** The result of a committed transaction with a key. */
+  readonly ranges: readonly (readonly OffsetRange[])[];
 }
 
 export interface TransitionContext {

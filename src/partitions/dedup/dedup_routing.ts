@@ -16,6 +16,13 @@ import type { DedupId, DedupKind } from "./types.ts";
 /** Visible ASCII. */
 const KEY_REGEXP = /^[\x21-\x7e]+$/;
 
+/** Throws `invalid_parameter` for a malformed key. */
+export function assertIdempotencyKey(key: string): void {
+  if (key.length <= LIMITS.idempotencyKeyCharsMax && KEY_REGEXP.test(key)) return;
+  const detail = `The idempotency key must be 1 to ${LIMITS.idempotencyKeyCharsMax} visible ASCII characters`;
+  throw new SentinelError("invalid_parameter", detail);
+}
+
 /**
  * Hashes an id that `owner` chose. `partitionCount` is 0 if the owner chose the partition too. The count is hashed
  * because it determines which of a request's records a partition gets. The result is stored, so never change the input.
@@ -66,10 +73,7 @@ export class DedupRequest {
     records: readonly ProducerRecord[],
     { acks, owner = "", isRetryKey = false }: IdempotentOptions,
   ) {
-    if (key !== null && (key.length > LIMITS.idempotencyKeyCharsMax || !KEY_REGEXP.test(key))) {
-      const detail = `The idempotency key must be 1 to ${LIMITS.idempotencyKeyCharsMax} visible ASCII characters`;
-      throw new SentinelError("invalid_parameter", detail);
-    }
+    if (key !== null) assertIdempotencyKey(key);
     if (acks === "none") {
       throw new SentinelError("invalid_parameter", "An idempotency key or dedupId requires acks to be leader or all");
     }

@@ -69,13 +69,19 @@ export function buildBatches(
   recordsByBatch: readonly (readonly RecordInput[])[],
   settings: TopicSettings,
   { nowMs, buffers }: Pick<BuildBatchOptions, "nowMs" | "buffers">,
-  producer?: { readonly producerId: ProducerId; readonly epoch: number; readonly firstSequence: number },
+  producer?: {
+    readonly producerId: ProducerId;
+    readonly epoch: number;
+    readonly firstSequence: number;
+    readonly isTransactional?: boolean;
+  },
 ): RecordBatch[] {
   let count = 0;
   return recordsByBatch.map((records) => {
     const sequenced = producer === undefined ? {} : {
       producerId: producer.producerId,
       producerEpoch: producer.epoch,
+      isTransactional: producer.isTransactional === true,
       baseSequence: sequenceAfter(producer.firstSequence, count),
     };
     count += records.length;

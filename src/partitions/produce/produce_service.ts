@@ -36,7 +36,6 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerRecord,
-  RecordsProducer,
 } from "../types.ts";
 
 export interface ProducerOptions {
@@ -96,7 +95,7 @@ export class ProduceService {
         splitIntoBatches(partitionRecords, settings, nowMs),
         settings,
         { nowMs, buffers },
-        sequenced(options.producer, partitionRecords.partition),
+        sequenced(options, partitionRecords.partition),
       ),
     }));
     const append = (topic: Topic, { run, batches }: typeof built[number]) =>
@@ -397,10 +396,15 @@ function isReplicated({ entry }: Topic): boolean {
   return (entry.assignment?.[0]?.length ?? 1) > 1;
 }
 
-function sequenced(producer: RecordsProducer | undefined, partition: PartitionId) {
+function sequenced({ producer, transaction }: ProduceOptions, partition: PartitionId) {
   if (producer === undefined) return undefined;
   const { producerId, epoch, sequences } = producer;
-  return { producerId, epoch, firstSequence: sequences.get(partition) ?? 0 };
+  return {
+    producerId,
+    epoch,
+    firstSequence: sequences.get(partition) ?? 0,
+    isTransactional: transaction !== undefined,
+  };
 }
 
 function hasPartition(partition: PartitionId, partitionCount: number): boolean {

@@ -107,6 +107,9 @@ export class TransactionVerifier {
         if (entry.verified !== null || open === null) {
           return await this.#appendMarker(replica, entry, request);
         }
+        // A pooled producer id has moved on to another transactional id. The coordinator of `ref` cannot know that, and
+        // reports `ref` as prepared again if its record of the completion was lost.
+        if (replica.openTransaction(ref.producerId)!.epoch > ref.epoch) return await confirmLeadership(replica);
         // An earlier leader verified the open transaction. It can only be `ref` if that has not been completed.
         const markers: TxnRef[] = [];
         entry.calls.add(markers);

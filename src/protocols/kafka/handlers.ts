@@ -41,6 +41,7 @@ import {
   listTransactionsHandler,
   writeTxnMarkersHandler,
 } from "./handlers/transaction_admin.ts";
+import { txnOffsetCommitHandler } from "./handlers/txn_offset_commit.ts";
 import { alterPartitionReassignmentsHandler } from "./handlers/alter_partition_reassignments.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./handlers/sasl.ts";
 import {
@@ -98,4 +99,5 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   saslHandshakeHandler,
   syncGroupHandler,
   writeTxnMarkersHandler,
+  txnOffsetCommitHandler,
 ];

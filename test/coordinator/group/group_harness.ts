@@ -155,6 +155,12 @@ export function formatRecord(record: GroupRecord): string {
   if (record.type === "offset") {
     return `${record.topic}-${record.partition} ${record.value === null ? "deleted" : `at ${record.value.offset}`}`;
   }
+  if (record.type === "pending offsets") {
+    const offsets = record.value?.offsets.map(({ topic, partition, committed }) =>
+      `${topic}-${partition} at ${committed.offset}`
+    );
+    return `${record.transactionalId} pending ${offsets?.join(", ") ?? "deleted"}`;
+  }
   if (record.type === "queue") return record.value === null ? "queue deleted" : "queue";
   if (record.type === "lease") {
     const { generation, value } = record;

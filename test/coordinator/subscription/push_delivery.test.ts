@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { Webhook } from "standardwebhooks";
 import type { AclRule } from "../../../src/base/acl_rule.ts";
+import { parseLeaseToken } from "../../../src/coordinator/group/lease/types.ts";
 import { aclAuthorizer } from "../../../src/security/authorizer.ts";
 import { authorizerOf } from "../../../src/security/identity.ts";
 import { values } from "../../broker/broker_fixture.ts";
@@ -53,6 +54,21 @@ test("push applies a 207 response to each job, and retries all of them if it is 
   await world.configure({ batchSize: 3 }, { ordering: "partition" });
   equal(await world.drained(), 1);
   deepEqual(world.deliveries, ["a@1 b@1 c@1", "a@2 b@2 c@2", "c@2"]);
+});
+
+test("push retries only the jobs of a failed request that the endpoint has not acknowledged in a transaction", async () => {
+  const world = await PushFixture.standalone();
+  world.endpoint.respond = async ({ body }) => {
+    const { group, lease, records } = JSON.parse(body);
+    if (records[0].attempt > 1) return httpResponse(204);
+    const acks = [{ kind: "ack" as const, claim: parseLeaseToken(lease), offsets: [1] }];
+    await world.api.executeTransaction({ writes: [], groupId: group, acks, key: null });
+    return httpResponse(500);
+  };
+  await world.enqueue("a", "b", "c");
+  await world.configure({ batchSize: 3 });
+  await world.pass(5_000);
+  deepEqual(world.deliveries.sort(), ["a@1 b@1 c@1", "a@2", "c@2"], "after the backoff, long before the lease expires");
 });
 
 test("push obeys Retry-After and 410 without using up attempts", async () => {

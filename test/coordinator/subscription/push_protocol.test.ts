@@ -17,6 +17,7 @@ const [OLD, NEW, OTHER] = [1, 2, 3].map((byte) => new Uint8Array(32).fill(byte))
 
 const DELIVERY: Delivery = {
   group: "mailer",
+  lease: "token",
   topic: "mails",
   partition: 3,
   ordering: "none",
@@ -38,7 +39,7 @@ test("pushRequestOf: the standardwebhooks package verifies the request with eith
     headers: [],
   };
   for (const key of [OLD, NEW]) {
-    deepEqual(verify(key), { group: "mailer", topic: "mails", ordering: "none", records: [record] });
+    deepEqual(verify(key), { group: "mailer", topic: "mails", ordering: "none", lease: "token", records: [record] });
   }
   throws(() => verify(OTHER), /No matching signature/);
 });

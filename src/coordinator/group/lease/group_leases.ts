@@ -10,6 +10,7 @@ import type { ErrorCode } from "../../../base/errors.ts";
 import { FairShare, type Owner } from "../../../base/fair_share.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import { isSameTxn, type TxnOutcome, type TxnRef } from "../../../base/transaction.ts";
 import { type Identity, isAdmin } from "../../../security/identity.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 import {
@@ -22,12 +23,20 @@ import {
   type RequestId,
   type TopicPartition,
 } from "../types.ts";
-import { applyChange } from "./lease_changes.ts";
+import { applyChange, offsetsToPin } from "./lease_changes.ts";
 import type { Lease } from "./lease_table.ts";
 import { type GrantTerms, LeasedPartition, type Offer, type OfferRead } from "./leased_partition.ts";
 import type { DeliveryCounts } from "./leases_api.ts";
 import type { StoredQueue } from "./queue_settings.ts";
-import type { ChangeOutcome, LeaseChange, LeaseDescription, LeaseMode, LeaseRecord, QueueRecord } from "./types.ts";
+import type {
+  ChangeOutcome,
+  LeaseAck,
+  LeaseChange,
+  LeaseDescription,
+  LeaseMode,
+  LeaseRecord,
+  QueueRecord,
+} from "./types.ts";
 
 /** The node-wide limits of queues, divided among their owners. */
 export interface QueueShares {
@@ -76,6 +85,8 @@ interface WriteRound {
   readonly waiting: readonly WriteCallback[];
   /** Whether the queue record is still to be written. It goes last, so that it never precedes its start offsets. */
   hasQueue: boolean;
+  /** Whether the round changes pins, and therefore waits for fsync whatever the durability of the offsets topic. */
+  readonly sync: boolean;
 }
 
 export class GroupLeases {
@@ -93,6 +104,7 @@ export class GroupLeases {
   readonly #changed = new Set<LeasedPartition>();
   #queue: StoredQueue | null = null;
   #isQueueChanged = false;
+  #needsSync = false;
   /** What the group's leases are charged in `QueueShares.leasedRecords`. */
   #charge = 0;
   #waiting: WriteCallback[] = [];
@@ -343,6 +355,66 @@ export class GroupLeases {
     });
   }
 
+  // -- Transactions ---------------------------------------------------------------------------------------------------
+
+  /** The transaction of each pinned lease. */
+  get pinningTransactions(): TxnRef[] {
+    return [...this.all()].flatMap(({ pinned }) => [...pinned].map(({ pin }) => pin!.ref));
+  }
+
+  isPinnedBy(ref: TxnRef): boolean {
+    return !this.#pinnedBy(ref).next().done;
+  }
+
+  /**
+   * Pins the records of all `acks` and returns null, or pins nothing and returns the index of an invalid one. A repeated
+   * call succeeds. The result is valid only if the request then completes without an error.
+   */
+  pin(ref: TxnRef, acks: readonly LeaseAck[], requestId: RequestId, now: Now): number | null {
+    const selected = new Map<Lease, { readonly leased: LeasedPartition; readonly offsets: Set<Offset> }>();
+    for (const [at, ack] of this.isPinnedBy(ref) ? [] : acks.entries()) {
+      const leased = ack.claim === null ? undefined : this.partitionOf(ack.claim);
+      const lease = leased?.claimed(ack.claim!, now) ?? null;
+      const offsets = lease === null ? null : offsetsToPin(lease, ack);
+      if (offsets === null || offsets.length === 0) {
+        this.#effects.reply(requestId, done(null));
+        return at;
+      }
+      if (!selected.has(lease!)) selected.set(lease!, { leased: leased!, offsets: new Set() });
+      for (const offset of offsets) selected.get(lease!)!.offsets.add(offset);
+    }
+    for (const [lease, { leased, offsets }] of selected) leased.pin(lease, offsets, ref);
+    for (const { leased } of this.#pinnedBy(ref)) {
+      // A repeated call must also append, because the earlier one may not have been synced.
+      leased.touch();
+      this.#changed.add(leased);
+    }
+    this.#needsSync = true;
+    this.commit(requestId, now);
+    return null;
+  }
+
+  /** Acknowledges or returns a transaction's records, and calls `callback` when all changes so far have been written. */
+  unpin(ref: TxnRef, outcome: TxnOutcome, now: Now, callback: WriteCallback): void {
+    for (const { leased, lease } of [...this.#pinnedBy(ref)]) {
+      if (outcome === "abort") leased.abortPin(lease);
+      else {
+        this.deliveries.acked += lease.offsets.length;
+        leased.commitPin(lease);
+      }
+      this.#changed.add(leased);
+      this.#needsSync = true;
+    }
+    this.#waiting.push(callback);
+    this.#write(now);
+  }
+
+  *#pinnedBy(ref: TxnRef): IterableIterator<{ readonly leased: LeasedPartition; readonly lease: Lease }> {
+    for (const leased of this.all()) {
+      for (const lease of leased.pinned) if (isSameTxn(lease.pin!.ref, ref)) yield { leased, lease };
+    }
+  }
+
   // -- Resetting leases -----------------------------------------------------------------------------------------------
 
   /**
@@ -452,7 +524,8 @@ export class GroupLeases {
   #write(now: Now): void {
     if (this.#round !== null || this.#waiting.length === 0) return;
     const remaining = [...this.#changed].filter(({ hasChanges }) => hasChanges);
-    this.#round = { remaining, waiting: this.#waiting, hasQueue: this.#isQueueChanged };
+    this.#round = { remaining, waiting: this.#waiting, hasQueue: this.#isQueueChanged, sync: this.#needsSync };
+    this.#needsSync = false;
     this.#isQueueChanged = false;
     this.#changed.clear();
     this.#waiting = [];
@@ -490,7 +563,7 @@ export class GroupLeases {
       for (const { leased, changed } of included) leased.requeueChanges(changed);
       for (const leased of [...round.remaining, ...included.map((each) => each.leased)]) this.#trackChange(leased);
       this.#endRound(round, failure, later);
-    });
+    }, round.sync);
   }
 
   #endRound({ waiting }: WriteRound, failure: ErrorCode | null, now: Now): void {

@@ -1,10 +1,11 @@
 /** Applies a worker's acknowledgment, nack, release or extension to one partition. */
 import type { Offset } from "../../../base/ids.ts";
 import type { Now } from "../types.ts";
+import type { Lease } from "./lease_table.ts";
 import type { LeasedPartition } from "./leased_partition.ts";
 import type { DeliveryCounts } from "./leases_api.ts";
 import { backoffMs, QUEUE_DEFAULTS, type QueueSettings } from "./queue_settings.ts";
-import type { ChangeOutcome, LeaseChange } from "./types.ts";
+import type { ChangeOutcome, LeaseAck, LeaseChange } from "./types.ts";
 
 const DONE: ChangeOutcome = { error: null };
 const DUPLICATE: ChangeOutcome = { error: null, isDuplicate: true };
@@ -63,4 +64,16 @@ export function applyChange(
   const delayMs = change.delayMs ?? backoffMs((settings ?? QUEUE_DEFAULTS).backoff, lease.attempt, jitter);
   leased.giveBack(lease, isSelected, { kind: change.isDead ? "dead" : "nack", delayMs, reason: change.reason }, now);
   return DONE;
+}
+
+/**
+ * Returns the offsets that a transaction acknowledges, or null unless the lease still holds every offset that `ack` names.
+ * Unlike a plain acknowledgment, a repeated one must fail, because its output would be written twice.
+ */
+export function offsetsToPin({ offsets: held }: Lease, { offsets, upTo }: LeaseAck): readonly Offset[] | null {
+  if (offsets === undefined && upTo === undefined) return held;
+  const named = new Set(offsets);
+  if (upTo !== undefined) named.add(upTo);
+  if (held.filter((offset) => named.has(offset)).length < named.size) return null;
+  return held.filter((offset) => offset <= (upTo ?? -1) || named.has(offset));
 }

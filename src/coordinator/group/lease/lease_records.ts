@@ -5,6 +5,7 @@
  */
 import type { Offset } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import type { TxnRef } from "../../../base/transaction.ts";
 import { decodeUtf8 } from "../../../bytes/utf8.ts";
 import type { LeaseRecord, StoredLease, StoredLeasedPartition } from "./types.ts";
 
@@ -21,8 +22,12 @@ export function encodeLeaseRecord(
   const keyParts = record.type === "lease" ? [group, topic, partition, record.generation] : [group, topic, partition];
   const key = ENCODER.encode(JSON.stringify(keyParts));
   if (value === null) return { key, value: null };
-  const stored = record.type === "lease" ? { ...value, offsets: encodeRuns(record.value!.offsets) } : value;
+  const stored = record.type === "lease" ? encodeLease(record.value!) : value;
   return { key, value: ENCODER.encode(JSON.stringify(stored)) };
+}
+
+function encodeLease({ offsets, pin, ...fields }: StoredLease): object {
+  return { offsets: encodeRuns(offsets), ...fields, pin: pin && { ...pin, ref: storedTxnRef(pin.ref) } };
 }
 
 export function decodeLeaseRecord(
@@ -77,7 +82,11 @@ function leaseOf(fields: Record<string, unknown>): StoredLease | undefined {
   if (keyHash !== undefined && !isCount(keyHash)) return undefined;
   if (reason !== undefined && typeof reason !== "string") return undefined;
   const optional = { ...(keyHash === undefined ? {} : { keyHash }), ...(reason === undefined ? {} : { reason }) };
-  return { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, ...optional };
+  const lease = { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, ...optional };
+  if (fields["pin"] === undefined) return lease;
+  const { ref: storedRef, origin } = Object(fields["pin"]) as Record<string, unknown>;
+  const ref = parseTxnRef(storedRef);
+  return ref !== null && isCount(origin) ? { ...lease, pin: { ref, origin } } : undefined;
 }
 
 /** Encodes `[7, 8, 9, 12]` as `[[7, 3], [12, 1]]`. */
@@ -103,6 +112,18 @@ function decodeRuns(runs: unknown): Offset[] | null {
     for (let at = 0; at < count; at++) offsets.push(first + at);
   }
   return offsets.length === 0 ? null : offsets;
+}
+
+/** JSON has no bigint, so the producer id is stored as a string. */
+export function storedTxnRef(ref: TxnRef): object {
+  return { ...ref, producerId: String(ref.producerId) };
+}
+
+export function parseTxnRef(stored: unknown): TxnRef | null {
+  const { transactionalId, producerId, epoch, number } = Object(stored) as Record<string, unknown>;
+  if (typeof transactionalId !== "string" || !isCount(epoch) || !isCount(number)) return null;
+  if (typeof producerId !== "string" || !/^\d{1,19}$/.test(producerId)) return null;
+  return { transactionalId, producerId: BigInt(producerId), epoch, number };
 }
 
 export function parseJson(bytes: Uint8Array): unknown {

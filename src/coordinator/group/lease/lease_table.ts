@@ -5,7 +5,7 @@ import { IntrusiveHeap, OffsetSet } from "./lease_index.ts";
 import type { StoredLease } from "./types.ts";
 
 /**
- * - `held`: a worker has it until `untilMs`.
+ * - `held`: a worker has it until `untilMs`, or a transaction has pinned it.
  * - `delayed`: it becomes ready at `untilMs`.
  * - `ready`: it can be acquired.
  * - `blocked`: an earlier record with the same key is unfinished.
@@ -28,6 +28,7 @@ type Entry = { -readonly [Field in keyof Lease]: Lease[Field] } & { orderSlot: n
 const REASON_CHARS_PER_RECORD = 128;
 
 const firstOffset = ({ offsets }: Lease): Offset => offsets[0]!;
+const dueMs = ({ pin, untilMs }: Lease): number => pin === undefined ? untilMs : Infinity;
 
 export class LeaseTable {
   /** The number of records in each state. */
@@ -38,7 +39,8 @@ export class LeaseTable {
   /** Every lease that is not parked. */
   readonly #order = new IntrusiveHeap<"orderSlot", Entry>("orderSlot", firstOffset);
   /** The held and the delayed leases. */
-  readonly #timers = new IntrusiveHeap<"stateSlot", Entry>("stateSlot", ({ untilMs }) => untilMs);
+  readonly #timers = new IntrusiveHeap<"stateSlot", Entry>("stateSlot", dueMs);
+  readonly #pinned = new Set<Lease>();
   readonly #ready = new IntrusiveHeap<"stateSlot", Entry>("stateSlot", firstOffset);
   readonly #dead = new IntrusiveHeap<"stateSlot", Entry>("stateSlot", firstOffset);
   readonly #parked = new IntrusiveHeap<"stateSlot", Entry>("stateSlot", firstOffset);
@@ -73,7 +75,12 @@ export class LeaseTable {
 
   /** When `advance` will next change a lease's state, or Infinity. */
   get nextDueMs(): number {
-    return this.#timers.first?.untilMs ?? Infinity;
+    const { first } = this.#timers;
+    return first === undefined ? Infinity : dueMs(first);
+  }
+
+  get pinned(): Iterable<Lease> {
+    return this.#pinned;
   }
 
   get(generation: number): Lease | undefined {
@@ -110,8 +117,8 @@ export class LeaseTable {
   }
 
   add(generation: number, stored: StoredLease): Lease {
-    const { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, keyHash, reason } = stored;
-    const fields = { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, keyHash, reason };
+    const { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, keyHash, reason, pin } = stored;
+    const fields = { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs, keyHash, reason, pin };
     const entry: Entry = { ...fields, generation, state: "ready", version: 0, orderSlot: 0, stateSlot: 0 };
     this.#leases.set(generation, entry);
     this.#offsets.toggle(offsets);
@@ -170,7 +177,7 @@ export class LeaseTable {
 
   #stateOf(entry: Entry): LeaseState {
     const isFuture = entry.untilMs > this.#nowMs;
-    if (entry.isLive && isFuture) return "held";
+    if (entry.pin !== undefined || (entry.isLive && isFuture)) return "held";
     if (entry.attemptsMax !== null && entry.attempt >= entry.attemptsMax) return "dead";
     if (entry.keyHash !== undefined && this.#keys.get(entry.keyHash)![0] !== entry) return "blocked";
     return isFuture ? "delayed" : "ready";
@@ -186,12 +193,14 @@ export class LeaseTable {
     entry.state = isParked ? "parked" : this.#stateOf(entry);
     if (!isParked) this.#order.add(entry);
     this.#heapOf(entry.state)?.add(entry);
+    if (entry.pin !== undefined) this.#pinned.add(entry);
     this.#count(entry, 1);
   }
 
   #unlink(entry: Entry): void {
     if (entry.state !== "parked") this.#order.remove(entry);
     this.#heapOf(entry.state)?.remove(entry);
+    if (entry.pin !== undefined) this.#pinned.delete(entry);
     this.#count(entry, -1);
   }
 

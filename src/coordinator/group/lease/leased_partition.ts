@@ -9,6 +9,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import type { TxnRef } from "../../../base/transaction.ts";
 import type { Now } from "../types.ts";
 import { type Lease, type LeaseState, LeaseTable } from "./lease_table.ts";
 import type {
@@ -200,10 +201,10 @@ export class LeasedPartition {
 
   // -- Changes by workers -------------------------------------------------------------------------------------------
 
-  /** Returns the claimed lease, even if it has expired, unless its worker is fenced. */
+  /** Returns the claimed lease, even if it has expired, unless its worker is fenced or it is pinned. */
   claimed({ generation, secret }: LeaseClaim, now: Now): Lease | null {
     const lease = this.#at(now).get(generation);
-    return lease !== undefined && lease.secret === secret && secret !== "" ? lease : null;
+    return lease !== undefined && lease.secret === secret && secret !== "" && lease.pin === undefined ? lease : null;
   }
 
   acknowledge(lease: Lease, isAcknowledged: (offset: Offset) => boolean): void {
@@ -247,6 +248,54 @@ export class LeasedPartition {
     }
     this.#update(lease, { untilMs: now.monotonicMs + ms, lengthMs: ms });
     return true;
+  }
+
+  // -- Transactions -------------------------------------------------------------------------------------------------
+
+  get pinned(): Iterable<Lease> {
+    return this.#table.pinned;
+  }
+
+  /** Whether a transaction has pinned records of the claimed lease, and may still return them. */
+  hasPinsOf({ generation, secret }: LeaseClaim): boolean {
+    return [...this.pinned].some((lease) => lease.pin!.origin === generation && lease.secret === secret);
+  }
+
+  /** Reserves some of a claimed lease's records for a transaction. The worker keeps the other records. */
+  pin(lease: Lease, offsets: ReadonlySet<Offset>, ref: TxnRef): void {
+    const pin = { ref, origin: lease.generation };
+    const pinned = lease.offsets.filter((offset) => offsets.has(offset));
+    this.#retain(lease, lease.offsets.filter((offset) => !offsets.has(offset)));
+    this.#add({ ...lease, offsets: pinned, pin });
+  }
+
+  /** Finishes the records of a pinned lease. */
+  commitPin(lease: Lease): void {
+    this.#retain(lease, []);
+    const generation = lease.pin!.origin;
+    const id = leaseId({ ...lease, generation });
+    if (this.#table.get(generation) !== undefined || this.#finished.includes(id)) return;
+    this.#finished = [...this.#finished, id].slice(-LIMITS.finishedLeasesMax);
+  }
+
+  /**
+   * Returns the records of a pinned lease to their worker, which can then retry or nack them. Releasing them instead
+   * would redeliver a job whose transaction always fails without any backoff, and would never dead-letter it.
+   */
+  abortPin(lease: Lease): void {
+    const { origin } = lease.pin!;
+    const rest = this.#table.get(origin);
+    if (rest !== undefined && rest.secret !== lease.secret) {
+      // The worker can no longer claim them, so they are redelivered when the lease expires.
+      return this.#update(lease, { pin: undefined, secret: "" });
+    }
+    this.#retain(lease, []);
+    if (rest !== undefined) {
+      return this.#update(rest, { offsets: [...rest.offsets, ...lease.offsets].sort((left, right) => left - right) });
+    }
+    this.#table.add(origin, { ...lease, pin: undefined });
+    this.#changed.add(origin);
+    this.#finished = this.#finished.filter((id) => id !== leaseId({ ...lease, generation: origin }));
   }
 
   // -- Dead letters -------------------------------------------------------------------------------------------------
@@ -463,11 +512,12 @@ function offerOf(lease: Lease, recordsMax: number): Offer & { readonly kind: "ag
 }
 
 function toStoredLease(lease: Lease, now: Now): StoredLease {
-  const { offsets, attempt, attemptsMax, secret, isLive, lengthMs, keyHash, reason } = lease;
+  const { offsets, attempt, attemptsMax, secret, isLive, lengthMs, keyHash, reason, pin } = lease;
   return {
     ...{ offsets, attempt, attemptsMax, secret, isLive, untilMs: toWallMs(lease.untilMs, now), lengthMs },
     ...(keyHash === undefined ? {} : { keyHash }),
     ...(reason === undefined ? {} : { reason }),
+    ...(pin === undefined ? {} : { pin }),
   };
 }
 

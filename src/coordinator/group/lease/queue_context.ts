@@ -2,6 +2,7 @@
 import { SentinelError } from "../../../base/errors.ts";
 import type { Owner } from "../../../base/fair_share.ts";
 import { type Offset, partitionName } from "../../../base/ids.ts";
+import type { TxnRef } from "../../../base/transaction.ts";
 import type { Replica } from "../../../cluster/replica.ts";
 import type { TopicRegistry } from "../../../partitions/topic_registry.ts";
 import type {
@@ -24,6 +25,7 @@ import type { GroupStateMachine } from "../group_state_machine.ts";
 import type { GroupLag } from "../groups_api.ts";
 import { groupError, type Now, type TopicPartition } from "../types.ts";
 import type { GroupLeases } from "./group_leases.ts";
+import type { LeaseAck } from "./types.ts";
 
 /** The broker's operations that background work calls with the owner's ACLs and quotas. */
 export interface OwnerApi {
@@ -141,6 +143,21 @@ export class QueueHandle {
       leases.commit(requestId, now);
     }, chargedTo);
     return result!;
+  }
+
+  /** See `GroupLeases.pin`. Throws `lease_fenced` with the index of the first acknowledgment that cannot be pinned. */
+  async pin(ref: TxnRef, acks: readonly LeaseAck[]): Promise<void> {
+    let fenced: number | null = 0;
+    await this.submit((leases, requestId, now) => fenced = leases.pin(ref, acks, requestId, now));
+    if (fenced === null) return;
+    const { claim } = acks[fenced]!;
+    if (claim !== null && this.leases?.partitionOf(claim)?.hasPinsOf(claim) === true) {
+      const detail = `Another transaction is acknowledging records of the lease of acks[${fenced}]. Retry`;
+      throw new SentinelError("request_in_flight", detail);
+    }
+    const detail = `The lease of acks[${fenced}] no longer holds its records, which are finished or were given to ` +
+      "another worker. This request wrote nothing";
+    throw new SentinelError("lease_fenced", detail, { details: { ack: fenced } });
   }
 
   /** Returns the broker as the group's owner sees it. */

@@ -1,6 +1,7 @@
 /** Lease types: in-memory state, stored records and requests. */
 import type { ErrorCode } from "../../../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../../../base/ids.ts";
+import type { TxnRef } from "../../../base/transaction.ts";
 import type { StoredQueue } from "./queue_settings.ts";
 
 /** The stored name of an `Ordering`: `ordered` is `partition`, and `share` is `none`. */
@@ -29,6 +30,14 @@ export interface StoredLease {
   readonly keyHash?: number | undefined;
   /** Why the last attempt failed. Stored only for records that are about to be dead-lettered. */
   readonly reason?: string | undefined;
+  /** Set while a transaction is acknowledging the records. The lease then counts as held and does not expire. */
+  readonly pin?: Pin | undefined;
+}
+
+export interface Pin {
+  readonly ref: TxnRef;
+  /** The generation of the worker's lease, to which an abort returns the records. */
+  readonly origin: number;
 }
 
 /** Marks a partition as the dead-letter topic of `source`. The group leases only the records below `end` from it. */
@@ -106,6 +115,8 @@ export type LeaseChange =
   | { readonly kind: "release"; readonly claim: LeaseClaim | null; readonly offsets?: readonly Offset[] | undefined }
   /** `ms` defaults to the group's visibility timeout or, without settings, to the lease's previous duration. */
   | { readonly kind: "extend"; readonly claim: LeaseClaim | null; readonly ms?: number | undefined };
+
+export type LeaseAck = Extract<LeaseChange, { kind: "ack" }>;
 
 export interface ChangeOutcome {
   /** `lease_fenced` if the lease, or one of the listed offsets, has been given to another worker or dead-lettered. */

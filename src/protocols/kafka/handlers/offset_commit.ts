@@ -47,7 +47,7 @@ export const offsetCommitHandler = defineHandler(offsetCommitApi, {
 
 type RequestedPartition = OffsetCommitRequest["topics"][number]["partitions"][number];
 
-function commitOf(topic: string, partition: RequestedPartition): CommitPartition {
+export function commitOf(topic: string, partition: RequestedPartition): CommitPartition {
   return {
     topic,
     partition: partition.partitionIndex,

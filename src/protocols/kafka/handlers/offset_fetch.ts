@@ -1,6 +1,6 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import type { RequestCost } from "../../../broker/request_cost.ts";
-import type { FetchedOffset, FetchedOffsets } from "../../../coordinator/group/groups_api.ts";
+import type { FetchedOffset, FetchedOffsets, FetchOffsetsOptions } from "../../../coordinator/group/groups_api.ts";
 import type { TopicPartition } from "../../../coordinator/group/types.ts";
 import { formatUuid } from "../../../base/ids.ts";
 import { errorCodeOf, withoutRepeats } from "../errors.ts";
@@ -15,8 +15,6 @@ const BATCH_VERSION = 8;
 /** The first version that identifies topics by id. */
 const TOPIC_ID_VERSION = 10;
 const NO_TOPIC_ID = formatUuid(new Uint8Array(16));
-/** Kafka returns a negative offset as it was committed. */
-const AS_COMMITTED = { includeNegative: true };
 
 type GroupRequest = OffsetFetchRequest["groups"][number];
 type GroupResponse = NonNullable<OffsetFetchResponse["groups"]>[number];
@@ -27,19 +25,21 @@ type PartitionResponse = GroupResponse["topics"][number]["partitions"][number];
  */
 export const offsetFetchHandler = defineHandler(offsetFetchApi, {
   async handle(request, { apiVersion, broker, cost }) {
+    // Kafka returns a negative offset as it was committed.
+    const options = { includeNegative: true, requireStable: request.requireStable };
     if (apiVersion >= BATCH_VERSION) {
       const groups = withoutRepeats(request.groups, (group) => group.topics === null ? group.groupId : group);
       return {
         throttleTimeMs: 0,
         topics: [],
-        groups: await Promise.all(groups.map((group) => groupResponse(group, apiVersion, broker, cost))),
+        groups: await Promise.all(groups.map((group) => groupResponse(group, options, apiVersion, broker, cost))),
       };
     }
     const { groupId, topics } = request;
     const wanted = topics === null
       ? null
       : topics.flatMap(({ name, partitionIndexes }) => partitionsOf(name, partitionIndexes));
-    const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
+    const fetched = await broker.groups.fetchOffsets(groupId, wanted, options);
     chargeMetadata(cost, fetched);
     const errorCode = errorCodeOf(fetched.error);
     if (fetched.error === null) return { throttleTimeMs: 0, errorCode, topics: byTopic(fetched.offsets), groups: [] };
@@ -59,13 +59,14 @@ export const offsetFetchHandler = defineHandler(offsetFetchApi, {
 
 async function groupResponse(
   { groupId, topics }: GroupRequest,
+  options: FetchOffsetsOptions,
   apiVersion: number,
   broker: BrokerApi,
   cost: RequestCost,
 ): Promise<GroupResponse> {
   const isById = apiVersion >= TOPIC_ID_VERSION;
   if (topics === null) {
-    const fetched = await broker.groups.fetchOffsets(groupId, null, AS_COMMITTED);
+    const fetched = await broker.groups.fetchOffsets(groupId, null, options);
     const committed = fetched.error === null ? byTopic(fetched.offsets) : [];
     // A topic whose id is unknown because it was deleted cannot appear in a response that identifies topics by id.
     const named = committed.map((topic) => ({ ...topic, topicId: topicIdOf(topic.name, fetched, broker) }));
@@ -80,7 +81,7 @@ async function groupResponse(
     const name = names[at];
     return name == null ? [] : partitionsOf(name, partitionIndexes);
   });
-  const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
+  const fetched = await broker.groups.fetchOffsets(groupId, wanted, options);
   chargeMetadata(cost, fetched);
   if (fetched.error !== null) return { groupId, topics: [], errorCode: errorCodeOf(fetched.error) };
   let next = 0;

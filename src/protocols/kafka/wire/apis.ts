@@ -25,6 +25,7 @@ import { endTxnApi } from "./messages/end_txn.ts";
 import { writeTxnMarkersApi } from "./messages/write_txn_markers.ts";
 import { describeTransactionsApi } from "./messages/describe_transactions.ts";
 import { listTransactionsApi } from "./messages/list_transactions.ts";
+import { txnOffsetCommitApi } from "./messages/txn_offset_commit.ts";
 import { describeConfigsApi } from "./messages/describe_configs.ts";
 import { deleteAclsApi } from "./messages/delete_acls.ts";
 import { createAclsApi } from "./messages/create_acls.ts";
@@ -76,6 +77,7 @@ export const KAFKA_APIS: readonly KafkaApi[] = [
   writeTxnMarkersApi,
   describeTransactionsApi,
   listTransactionsApi,
+  txnOffsetCommitApi,
   describeConfigsApi,
   deleteAclsApi,
   createAclsApi,

@@ -20,6 +20,7 @@ import { offsetCommitApi } from "../../../../src/protocols/kafka/wire/messages/o
 import { offsetDeleteApi } from "../../../../src/protocols/kafka/wire/messages/offset_delete.ts";
 import { offsetFetchApi } from "../../../../src/protocols/kafka/wire/messages/offset_fetch.ts";
 import { syncGroupApi } from "../../../../src/protocols/kafka/wire/messages/sync_group.ts";
+import { txnOffsetCommitApi } from "../../../../src/protocols/kafka/wire/messages/txn_offset_commit.ts";
 import type { AnySchema, MessageValue } from "../../../../src/schema/message_schema.ts";
 import { SchemaReader } from "../../../../src/schema/schema_reader.ts";
 import { openBroker, type OpenedBroker } from "../../../broker/broker_fixture.ts";
@@ -259,4 +260,55 @@ test("JoinGroup returns NOT_COORDINATOR if the connection closes while it waits,
   assert.deepEqual(again.members.map((member) => member.memberId), [memberId, otherId]);
   const synced = await call(session(), syncGroupApi, 5, { groupId: "g", generationId: 1, memberId, assignments: [] });
   assert.deepEqual([synced.errorCode, [...synced.assignment]], [22, [...NO_BYTES]]);
+});
+
+test("TxnOffsetCommit in every version stores verified offsets, which OffsetFetch returns after the commit", async () => {
+  const { opened, broker, session } = await open();
+  await using _ = opened;
+  const { transactions } = broker;
+  const fenced = await transactions.init("app", { timeoutMs: 60_000, producer: null });
+  const producer = await transactions.init("app", { timeoutMs: 60_000, producer: null });
+  const commit = async (version: number, { producerId, epoch } = producer, member = {}) => {
+    const partitions = [0, 9].map((partitionIndex) => ({
+      partitionIndex,
+      committedOffset: version,
+      committedMetadata: null,
+    }));
+    const request = { transactionalId: "app", groupId: "g", producerId: Number(producerId), producerEpoch: epoch };
+    const { topics } = await call(session(), txnOffsetCommitApi, version, {
+      ...request,
+      ...member,
+      topics: [{ name: "t", partitions }],
+    });
+    return topics[0]!.partitions.map(({ errorCode }) => errorCode);
+  };
+  const fetchOffset = async (requireStable: boolean) => {
+    const request = { groupId: "g", topics: [{ name: "t", partitionIndexes: [0] }], requireStable };
+    const { committedOffset, errorCode } = (await call(session(), offsetFetchApi, 7, request)).topics[0]!
+      .partitions[0]!;
+    return [committedOffset, errorCode];
+  };
+  assert.equal((await commit(3))[0], KAFKA_ERRORS.INVALID_TXN_STATE, "the group has not been added");
+  assert.equal((await commit(4))[0], KAFKA_ERRORS.TRANSACTION_ABORTABLE);
+  assert.equal((await commit(5, fenced))[0], KAFKA_ERRORS.INVALID_PRODUCER_EPOCH);
+  for (let version = 0; version <= 5; version++) {
+    if (version < 5) await transactions.addGroup("app", producer, "g");
+    assert.deepEqual(await commit(version), [0, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION]);
+    if (version >= 3) {
+      assert.equal(
+        (await commit(version, producer, { memberId: "m", generationId: 1 }))[0],
+        KAFKA_ERRORS.UNKNOWN_MEMBER_ID,
+      );
+    }
+    assert.deepEqual([await fetchOffset(false), await fetchOffset(true)], [[version - 1, 0], [
+      -1,
+      KAFKA_ERRORS.UNSTABLE_OFFSET_COMMIT,
+    ]]);
+    await transactions.end("app", { ...producer, outcome: "commit", bumpsEpoch: false });
+    let fetched: number[];
+    do fetched = await new Promise((resolve) => setTimeout(resolve, 0)).then(() => fetchOffset(true)); while (
+      fetched[1] === KAFKA_ERRORS.UNSTABLE_OFFSET_COMMIT
+    );
+    assert.deepEqual(fetched, [version, 0]);
+  }
 });

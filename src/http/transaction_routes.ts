@@ -1,0 +1,109 @@
+/** `POST /v1/transactions`: appends records to several topics and acknowledges jobs, atomically and in one request. */
+import { z } from "zod";
+import { type FieldError, SentinelError } from "../base/errors.ts";
+import { LIMITS } from "../base/limits.ts";
+import { crc32c } from "../bytes/crc32c.ts";
+import { parseLeaseToken } from "../coordinator/group/lease/types.ts";
+import type { TransactionWrite } from "../coordinator/transaction/one_shot.ts";
+import { assertTopicName } from "../metadata/topic_name.ts";
+import { findRawWriteValues } from "../records/raw_json.ts";
+import { type DecodedRecord, isFieldError, recordFromCbor, recordFromJson } from "../records/record_encoding.ts";
+import { type Exchange, respond } from "./exchange.ts";
+import { groupOf } from "./group_routes.ts";
+import type { HttpAppContext } from "./http_app_context.ts";
+import { leaseAckSchema } from "./lease_routes.ts";
+import { idempotencyKeyOf } from "./produce_routes.ts";
+import { readDocument, REPORTED_ERRORS_MAX, validated } from "./request_body.ts";
+import { recordSchema, topicNameSchema } from "./schemas.ts";
+
+function bodySchemaOf<Record extends z.ZodType>(record: Record) {
+  return z.strictObject({
+    writes: z.array(z.strictObject({ topic: topicNameSchema, records: z.array(record) })).default([]).describe(
+      "The records to append. They cannot have dedupId, delayMs or deliverAt",
+    ),
+    group: z.string().optional().describe("The group that holds the leases. Required with acks"),
+    acks: z.array(leaseAckSchema).max(LIMITS.leaseChangesMax).default([]).describe(
+      "The jobs to acknowledge. Each lease must still hold every offset that is listed",
+    ),
+  });
+}
+
+export const transactionBodySchema = z.lazy(() => bodySchemaOf(recordSchema));
+/** Records are decoded by hand, as in a produce request. */
+const envelopeSchema = z.lazy(() => bodySchemaOf(z.unknown()));
+
+export const transactionResultSchema = z.lazy(() =>
+  z.object({
+    writes: z.array(z.object({
+      topic: z.string(),
+      offsets: z.array(z.tuple([z.number().int(), z.number().int()])).describe(
+        "The partition and offset of each record, in request order",
+      ),
+    })).describe("One entry per write, in request order"),
+  })
+);
+
+export async function executeTransaction(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+  const header = idempotencyKeyOf(exchange);
+  app.broker.authorizeTransactions();
+  const { fingerprint, ...body } = await readTransaction(app, exchange);
+  await app.broker.refreshIfUnknown(body.writes.map(({ topic }) => topic));
+  const key = header === null ? null : { ...header, fingerprint };
+  const { isReplay, ranges } = await app.broker.executeTransaction({ ...body, key });
+  const writes = body.writes.map(({ topic }, at) => ({
+    topic,
+    offsets: ranges[at]!.flatMap(([partition, first, count]) =>
+      Array.from({ length: count }, (_, index) => [partition, first + index])
+    ),
+  }));
+  return respond(exchange, 200, { writes }, isReplay ? { "idempotency-replayed": "true" } : undefined);
+}
+
+async function readTransaction(app: HttpAppContext, exchange: Exchange) {
+  const { format, value, bytes } = await readDocument(app, exchange);
+  const body = validated(envelopeSchema, value, bytes.length);
+  if (body.acks.length > 0 && body.group === undefined) {
+    throw new SentinelError("invalid_parameter", "Invalid request body: acks requires group");
+  }
+  const count = body.writes.reduce((sum, { records }) => sum + Math.max(1, records.length), 0);
+  const limit = app.limits.httpRecordsMax;
+  if (count > limit) {
+    const detail = `The transaction has ${count} records, which exceeds the limit of ${limit} (recordsMax)`;
+    throw new SentinelError("too_large", detail, { details: { limit } });
+  }
+  // The raw JSON is only needed for values that are not strings.
+  let texts: ReturnType<typeof findRawWriteValues> | undefined;
+  const errors: FieldError[] = [];
+  const writes = body.writes.map(({ topic, records }, write): TransactionWrite => {
+    assertTopicName(topic);
+    const decoded = records.flatMap((item, at) => {
+      const pointer = `/writes/${write}/records/${at}`;
+      const rawValue = () => (texts ??= findRawWriteValues(bytes))[write]?.[at] ?? null;
+      const record = format === "cbor"
+        ? recordFromCbor(item, pointer, true)
+        : recordFromJson(item, pointer, rawValue, true);
+      const error = isFieldError(record) ? record : unsupportedField(record, pointer);
+      if (error !== null) errors.push(error);
+      return isFieldError(record) ? [] : [record];
+    });
+    return { topic, records: decoded };
+  });
+  if (errors.length > 0) {
+    const detail = `${errors.length} records are invalid. First error at ${errors[0]!.pointer}: ${errors[0]!.detail}`;
+    throw new SentinelError("invalid_record", detail, { errors: errors.slice(0, REPORTED_ERRORS_MAX) });
+  }
+  return {
+    writes,
+    groupId: body.acks.length === 0 ? null : groupOf({ group: body.group! }),
+    acks: body.acks.map(({ lease, ...ack }) => ({ kind: "ack" as const, claim: parseLeaseToken(lease), ...ack })),
+    // A checksum is enough to detect a key that was reused by mistake.
+    fingerprint: `${bytes.length}:${crc32c(bytes)}`,
+  };
+}
+
+function unsupportedField({ dedupId, schedule }: DecodedRecord, pointer: string): FieldError | null {
+  if (schedule !== undefined) return { pointer, detail: "A record in a transaction cannot have delayMs or deliverAt" };
+  if (dedupId === undefined) return null;
+  const detail = "A record in a transaction cannot have a dedupId. Send an Idempotency-Key header instead";
+  return { pointer: `${pointer}/dedupId`, detail };
+}
