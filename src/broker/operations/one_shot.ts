@@ -1,6 +1,7 @@
 /** One-shot transactions: routes them to a transaction coordinator, where `coordinator/transaction/one_shot.ts` runs them. */
 import { SentinelError } from "../../base/errors.ts";
 import { TRANSACTION_LIMITS } from "../../base/transaction_limits.ts";
+import { partitionOfKey } from "../../coordinator/runtime/coordinator_runtime.ts";
 import { inWrite, type OneShotRequest, type OneShotResult } from "../../coordinator/transaction/one_shot.ts";
 import { assertIdempotencyKey } from "../../partitions/dedup/dedup_routing.ts";
 import { ownerOf } from "../../security/authorizer.ts";
@@ -61,15 +62,24 @@ async function execute(node: BrokerNode, request: OneShotRequest): Promise<OneSh
     return await node.router.run(ONE_SHOT_RPCS.execute, [`\0key-${digest.slice(0, 32)}`, request]);
   }
   for (let attempt = 0; attempt < TRANSACTION_LIMITS.oneShotIdAttemptsMax; attempt++) {
-    const id = `\0one-shot-${node.platform.random.uint32() % TRANSACTION_LIMITS.oneShotIdsMax}`;
+    const id = randomId(node, owner);
     try {
       return await node.router.run(ONE_SHOT_RPCS.execute, [id, request]);
     } catch (thrown) {
       if (!(thrown instanceof SentinelError && "busyId" in thrown.details)) throw thrown;
     }
   }
-  const detail = `Too many transactions are in progress: the limit is ${TRANSACTION_LIMITS.oneShotIdsMax}. Retry later`;
+  const detail =
+    `Too many transactions are in progress: the limit is ${TRANSACTION_LIMITS.oneShotIdsMax}, and half of ` +
+    "that for one principal. Retry later";
   throw new SentinelError("overloaded", detail);
+}
+
+/** A principal draws from half of the ids, so that its transactions cannot occupy all of them. */
+function randomId({ platform: { random } }: BrokerNode, owner: string | undefined): string {
+  const { oneShotIdsMax: count } = TRANSACTION_LIMITS;
+  const index = owner === undefined ? random.uint32() : partitionOfKey(owner, count) + random.uint32() % (count / 2);
+  return `\0one-shot-${index % count}`;
 }
 
 /** Creates the missing topics, but only if all records are valid. */

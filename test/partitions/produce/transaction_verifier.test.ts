@@ -79,6 +79,19 @@ test("TransactionVerifier closes an earlier leader's transaction only if the coo
   deepEqual(log, ["data", "abort"]);
 });
 
+test("TransactionVerifier does not let a repeated marker close a later transaction of a pooled producer id", async () => {
+  const { log, replica, calls, send, mark, respond } = openLeader();
+  await Promise.all([send(), respond(txn(1))]);
+  replica.epoch += 1;
+  replica.openTransaction = () => ({ epoch: 1 });
+  const marked = mark({ ...txn(1), transactionalId: "earlier" }, "commit");
+  await settle();
+  // A coordinator that has lost its record of the completion reports the earlier transaction as prepared.
+  for (const { resolve } of calls) resolve(true);
+  await marked;
+  deepEqual(log, ["data"]);
+});
+
 test("TransactionVerifier does not carry a verification into the next leader epoch", async () => {
   const { log, replica, calls, send, respond } = openLeader();
   const rejected = rejects(send(), { code: "not_leader" });
