@@ -101,15 +101,14 @@ export class TransactionVerifier {
       while (true) {
         assertInTerm(replica, term);
         const open = replica.openTransaction(ref.producerId);
+        // The epoch check matters for a pooled producer id that has moved on to another transactional id. A coordinator
+        // that has lost its record of the completion reports `ref` as prepared again.
         const isStale = entry.verified === null ? (open?.epoch ?? -1) > ref.epoch : !isSameTxn(entry.verified, ref);
         if (isStale) return await confirmLeadership(replica);
         // Without an open transaction the marker closes nothing, but committing it proves that no newer leader has one.
         if (entry.verified !== null || open === null) {
           return await this.#appendMarker(replica, entry, request);
         }
-        // A pooled producer id has moved on to another transactional id. The coordinator of `ref` cannot know that, and
-        // reports `ref` as prepared again if its record of the completion was lost.
-        if (replica.openTransaction(ref.producerId)!.epoch > ref.epoch) return await confirmLeadership(replica);
         // An earlier leader verified the open transaction. It can only be `ref` if that has not been completed.
         const markers: TxnRef[] = [];
         entry.calls.add(markers);
