@@ -243,6 +243,7 @@ const SIMULATION_SEEDS = {
   "cluster-clocks": [1, 200],
   "cluster-weeks": [1, 30],
   "bucket": [2, 300],
+  "resume": [6, 1_000],
 };
 
 /** The scenarios whose traces on Bun and Deno are compared at the deep size. The others run on Bun only. */

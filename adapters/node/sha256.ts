@@ -3,5 +3,5 @@ import { nodeCrypto } from "./lazy_modules.ts";
 
 let createHash: ReturnType<typeof nodeCrypto>["createHash"] | undefined;
 
-export const nodeSha256: Sha256 = (text) =>
-  (createHash ??= nodeCrypto().createHash)("sha256").update(text).digest("hex");
+export const nodeSha256: Sha256 = (data) =>
+  (createHash ??= nodeCrypto().createHash)("sha256").update(data).digest("hex");

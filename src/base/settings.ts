@@ -144,7 +144,7 @@ export const SETTINGS = z.object({
   }),
   shutdownTimeoutMs: flag(integer(0, 3_600_000).default(30_000), {
     valueName: "MS",
-    help: "Maximum time that shutdown waits for requests in flight",
+    help: "Maximum time that shutdown waits for requests in flight and, with --bucket, for the final upload",
   }),
   nodeId: flag(integer(0, INT32_MAX).default(1), {
     valueName: "N",
@@ -230,7 +230,7 @@ export const SETTINGS = z.object({
   }),
   bucketUploadInterval: flag(integer(1, INT32_MAX).default(600), {
     valueName: "SECONDS",
-    help: "With --bucket, upload records and committed offsets after this time even if their segment is not full",
+    help: "With --bucket, upload all writes after this time, even if their segment is not full",
   }),
   bucketCacheBytes: flag(integer(BUCKET_LIMITS.downloadsMax * BUCKET_LIMITS.blockBytes, 2 ** 40).default(2 ** 30), {
     valueName: "N",
@@ -238,6 +238,19 @@ export const SETTINGS = z.object({
   }),
   bucketReinitialize: flag(trueOrFalse().default(false), {
     help: "Start with an empty --bucket in place of a lost one, and give up the data that only the lost bucket had",
+  }),
+  bucketTakeover: flag(trueOrFalse().default(false), {
+    help: "With an empty data directory, restore a --bucket that was not cleanly closed, and lose what it lacks",
+  }),
+  bucketLease: flag(
+    integer(0, 86_400).default(0).refine((value) => value === 0 || value >= 5, "must be 0 or at least 5"),
+    {
+      valueName: "SECONDS",
+      help: "Reject writes when the ownership of --bucket could not be confirmed for this long; 0 never does",
+    },
+  ),
+  bucketDiscardCredentials: flag(trueOrFalse().default(false), {
+    help: "Restore without users, tokens, signing keys, ACLs and quotas, because the old secret file is lost",
   }),
   config: flag(text().optional(), { valueName: "FILE", help: "JSON configuration file with flag names as keys" }),
   logFormat: flag(choice(["text", "json"]).default("text"), {
@@ -322,6 +335,8 @@ export const SETTINGS = z.object({
 
   tlsFilesCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.tlsFilesCheckMs), {}),
   bucketCheckMs: flag(integer(1, INT32_MAX).default(1_000), {}),
+  bucketHandoverMs: flag(integer(1, INT32_MAX).default(BUCKET_LIMITS.handoverReplyMs), {}),
+  bucketChunkBytes: flag(integer(1, INT32_MAX).default(BUCKET_LIMITS.chunkBytes), {}),
   bucketBlockBytes: flag(integer(1, INT32_MAX).default(BUCKET_LIMITS.blockBytes), {}),
   compactionCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.compactionCheckMs), {}),
   offsetsExpiryCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.offsetsExpiryCheckMs), {}),

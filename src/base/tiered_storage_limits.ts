@@ -33,6 +33,24 @@ export const BUCKET_LIMITS = {
   orphanMs: 86_400_000,
   /** Interval between scans of the bucket for such orphaned objects. */
   gcIntervalMs: 3_600_000,
+  /** Size of a chunk of a log backup and of a block of a disk image. Below the part size, so it takes one request. */
+  chunkBytes: 4 * 1024 * 1024,
+  /** A log backup is uploaded before the upload interval has passed if it is this far behind. */
+  backupLagBytesMax: 64 * 1024 * 1024,
+  /** Files of a disk image up to this size share blocks, and are uploaded at every shutdown. */
+  packedFileBytesMax: 64 * 1024,
+  /** End offsets that are sampled per partition to measure the upload lag, over two upload intervals. */
+  lagSamplesMax: 64,
+  /** Maximum interval between updates of the time up to which the bucket is complete. */
+  progressIntervalMs: 60_000,
+  /** How long a new broker waits for the owner to accept a handover. The owner polls every 2 seconds. */
+  handoverReplyMs: 10_000,
+  /** A takeover waits for this multiple of the displaced owner's lease, because clocks run at different rates. */
+  leaseDriftFactor: 1.05,
+  /** Interval at which a shutdown checks whether its uploads have finished. */
+  shutdownCheckMs: 10,
+  /** Failing uploads that a node lists in its backup status. */
+  statusErrorsMax: 5,
   /** Minimum interval between log messages about a failing store. */
   reportMs: 60_000,
 } as const;

@@ -4,6 +4,7 @@ import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { DiskMonitor } from "../cluster/disk_monitor.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
+import { type MetadataRecord, splitIntoParts } from "../metadata/metadata_log.ts";
 import type { OpenReport } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -89,6 +90,28 @@ export class Broker extends Dispatcher {
   /** This node has applied every metadata record before this offset. */
   get metadataOffset(): Offset {
     return this.#node.metadata.appliedOffset;
+  }
+
+  /** The users, ACLs and other metadata that a backup saves in addition to the topics. */
+  portableMetadata(): MetadataRecord[] {
+    return this.#node.metadataTables.portableRecords();
+  }
+
+  /** Appends the result of another cluster's `portableMetadata`. Idempotent. Runs only on the controller. */
+  async importMetadata(records: readonly MetadataRecord[]): Promise<void> {
+    const { metadata } = this.#node;
+    await metadata.whenCurrent();
+    for (const part of splitIntoParts(records)) if (part.length > 0) await metadata.append(part);
+  }
+
+  /** Stops publishing delayed records before a shutdown, so that the logs stop growing. */
+  stopScheduler(): void {
+    this.#node.scheduler.stop();
+  }
+
+  /** Resolves when the indexes that are derived from tiered topics no longer need the committed records. */
+  flushIndexes(timeoutMs: number): Promise<void> {
+    return this.#node.dedup.flush(timeoutMs);
   }
 
   /** Resolves when the partitions of a new topic have leaders, or after a timeout. */

@@ -1,4 +1,5 @@
 /** Assembles the operation table from `operations/`, and derives from it the API that protocols call. */
+import { BACKUP_OPERATIONS, BACKUP_RPCS } from "./operations/backup.ts";
 import { CLUSTER_OPERATIONS, CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { GROUP_OPERATIONS, GROUP_RPCS } from "./operations/groups.ts";
@@ -17,6 +18,7 @@ export const CLIENT_OPERATIONS = {
   ...ONE_SHOT_OPERATIONS,
   ...TOPIC_OPERATIONS,
   ...CLUSTER_OPERATIONS,
+  ...BACKUP_OPERATIONS,
   keys: KEY_OPERATIONS,
   scheduled: SCHEDULED_OPERATIONS,
   groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS, queues: QUEUE_OPERATIONS },
@@ -36,6 +38,7 @@ export const INTERNAL_OPERATIONS = {
   queues: QUEUE_RPCS,
   transactions: TRANSACTION_RPCS,
   cluster: CLUSTER_RPCS,
+  backup: BACKUP_RPCS,
   security: SECURITY_RPCS,
 };
 

@@ -34,7 +34,7 @@ import { ReplicationMonitor } from "../partitions/replication_monitor.ts";
 import { abbreviate } from "../partitions/stop_safety.ts";
 import { ThrottledReplicas } from "../partitions/throttled_replicas.ts";
 import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
-import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
+import type { BrokerCounters, BrokerHooks, BucketHooks, NodeDescription } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -283,6 +283,15 @@ export class BrokerNode {
 
   get oneShot(): OneShotExecutor {
     return this.#oneShot ??= this.#createOneShotExecutor();
+  }
+
+  /** Null without `--bucket`. */
+  get tier(): BucketHooks | null {
+    return this.#hooks.tier ?? null;
+  }
+
+  get metadataTables(): OpenStorage["tables"] {
+    return this.#storage.tables;
   }
 
   assertRunning(): void {

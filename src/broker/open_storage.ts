@@ -34,6 +34,7 @@ const METADATA_REPLICA_SETTINGS = { durability: "fsync", log: METADATA_LOG_SETTI
 export interface OpenStorage {
   readonly topics: TopicRegistry;
   readonly metadata: MetadataLog;
+  readonly tables: Pick<MetadataTables, "portableRecords">;
   readonly producerIds: ProducerIdAllocator;
   readonly security: SecurityStore;
   /** `member` and `nodes` are null on a standalone broker. */
@@ -103,7 +104,7 @@ export async function openStorage(
     const report = await local.open();
     metadata.enableSnapshots(tables);
     if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
-    return { topics, metadata, producerIds, security, member, nodes, store, lsmStore, state, report };
+    return { topics, metadata, tables, producerIds, security, member, nodes, store, lsmStore, state, report };
   } catch (thrown) {
     // The caller may try again in this process.
     await topics?.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
@@ -132,7 +133,7 @@ function createStores(
     journalBytes: settings.memory ? 0 : settings.journalBytes,
     lsm: lsmStore,
     log,
-    createRemoteLog: tier?.createRemoteLog,
+    tier,
     ...(commitPolicyOf === undefined ? {} : { commitPolicyOf }),
   });
   return { store, lsmStore };
@@ -273,6 +274,15 @@ class MetadataTables implements MetadataState {
       ...security.snapshot(),
       ...nodes?.snapshot() ?? [],
     ];
+  }
+
+  /** The records that are valid in another cluster too: all except those about topics, producer ids and nodes. */
+  portableRecords(): MetadataRecord[] {
+    const { table, producerIds, nodes } = this.#tables;
+    const local = new Set(
+      [table, producerIds, nodes].flatMap((each) => each?.snapshot() ?? []).map(({ type }) => type),
+    );
+    return this.records().filter(({ type, node }) => !local.has(type) && typeof node !== "number");
   }
 
   #applyRecord(record: MetadataRecord): void {

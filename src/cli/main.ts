@@ -5,6 +5,7 @@ import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import { PROGRAM_VERSION } from "../server/program.ts";
 import { aclsCommand } from "./acls_command.ts";
+import { backupCommand } from "./backup_command.ts";
 import { benchCommand } from "./bench_command.ts";
 import { clientFlags } from "./client_flags.ts";
 import { clusterCommand } from "./cluster_command.ts";
@@ -57,6 +58,7 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     clusterCommand,
     serve,
     restoreCommand(parts.startServer),
+    backupCommand,
     healthCommand,
     secretCommand,
     tokensCommand,

@@ -33,7 +33,7 @@ export interface StartHooks {
   readonly log: Log;
   /** Resolves when shutdown is requested, which can happen while the node is still waiting for its peers. */
   readonly shutdownRequested: Promise<void>;
-  /** Called at any time if this node is removed from its cluster. */
+  /** Called at any time if this node is removed from its cluster, or another broker gets its bucket. */
   readonly removed: (reason: string) => void;
   /** Called at any time if the process must shut down and exit with an error. */
   readonly failed: (reason: string) => void;
@@ -87,9 +87,11 @@ Examples:
 
 const RESTORE_HELP = `Restore a lost cluster from tiered storage, then run a broker.
 
-The new cluster takes ownership of the bucket with its topics, configs, committed offsets and
-records. The previous cluster can never use the bucket again, so test a restore on a copy. With
---cluster, run the same command on every node.
+The new cluster takes ownership of the bucket with its topics, records, groups, users and ACLs. The
+previous cluster stops and can never use the bucket again; "sentinel backup verify" tests a restore
+without that. With --cluster, run the same command on every node.
+
+A single broker that was shut down cleanly needs no restore: "sentinel serve" resumes it.
 
 Usage:
   sentinel restore --bucket s3://NAME/PREFIX --data EMPTY_DIRECTORY [flags]`;
@@ -123,7 +125,7 @@ async function run(
     // Shutdown was requested while the node was waiting for its peers. There is nothing to close.
     if (thrown instanceof SentinelError && thrown.code === "shutting_down") return await reportStop(output, stop);
     // If the server has started, the failure came from writing the ready file or standard output.
-    await server?.stop(0);
+    await server?.stop(settings.bucket === undefined ? 0 : settings.shutdownTimeoutMs).catch(() => {});
     const what = server !== null
       ? "Server error: failed to announce"
       // After recovery, the only remaining step is to open the listeners.
@@ -207,6 +209,9 @@ async function readSettings(
   }
   if (restore && values.bucket === undefined) return await wrong("restore requires --bucket s3://NAME/PREFIX");
   if (values.memory && values.bucket !== undefined) return await wrong("--bucket cannot be used with --memory");
+  if (values.bucketTakeover && values.cluster !== undefined) {
+    return await wrong("--bucket-takeover cannot be used with --cluster. Use sentinel restore for a lost cluster");
+  }
   return { ...values, restore };
 }
 

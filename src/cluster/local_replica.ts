@@ -21,7 +21,7 @@ import type { OpenTransaction } from "../storage/transaction_states.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { CommitDeadline } from "./commit_deadline.ts";
 import { type CommitPolicy, LocalCommit, type PartitionMembers } from "./commit_policy.ts";
-import type { RemoteLog } from "./remote_log.ts";
+import type { RemoteLog, RemoteStorage } from "./remote_log.ts";
 import {
   type AppendOptions,
   type FollowerState,
@@ -58,6 +58,8 @@ export interface LocalReplicaOptions {
   readonly join?: (nodes: readonly NodeId[]) => CommitPolicy | null;
   /** Null or absent if this node has no tiered storage. */
   readonly createRemoteLog?: ((replica: LocalReplica) => RemoteLog) | null;
+  /** Absent if this node has no tiered storage. */
+  readonly fence?: Pick<RemoteStorage, "writeRejection"> | undefined;
 }
 
 export class LocalReplica implements Replica, LogListener {
@@ -71,6 +73,7 @@ export class LocalReplica implements Replica, LogListener {
   lateCommits = 0;
   readonly #deadline: CommitDeadline;
   readonly #createRemoteLog: LocalReplicaOptions["createRemoteLog"];
+  readonly #fence: LocalReplicaOptions["fence"];
   readonly #log: PartitionLog;
   readonly #clock: Clock;
   readonly #flushIntervalMs: number;
@@ -116,6 +119,7 @@ export class LocalReplica implements Replica, LogListener {
         }),
     };
     this.#createRemoteLog = options.createRemoteLog;
+    this.#fence = options.fence;
     this.#updateRemoteLog();
   }
 
@@ -260,6 +264,8 @@ export class LocalReplica implements Replica, LogListener {
         `The append expects leader epoch ${expected}, but ${this.topic}-${this.partition} is in epoch ${epoch}`;
       throw new SentinelError("not_leader", detail);
     }
+    const fenced = this.#fence?.writeRejection;
+    if (fenced) throw fenced;
     const original = this.#findDuplicate(batches, owner ?? null);
     if (original !== null) {
       return { first: original.baseOffset, acknowledged: this.#waitForOriginal(original), original };

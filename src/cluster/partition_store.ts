@@ -27,7 +27,7 @@ import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitPolicy } from "./commit_policy.ts";
 import { LocalReplica } from "./local_replica.ts";
 import { firstReplica, isSoleVoter, markSuspect, newReplica, recoveryGuardOf } from "./vote_store.ts";
-import type { LocalLog, RemoteLog } from "./remote_log.ts";
+import type { RemoteStorage } from "./remote_log.ts";
 import { LsmPartitions, type PartitionStatus } from "./lsm_partitions.ts";
 import type { SharedLsmStore } from "./shared_lsm_store.ts";
 import { OfflineReplica } from "./offline_replica.ts";
@@ -66,7 +66,7 @@ export interface PartitionStoreOptions {
   /** Writes to the broker's log. */
   readonly log?: ((level: "warn", message: string) => void) | undefined;
   /** Absent if the node has no tiered storage. */
-  readonly createRemoteLog?: ((local: LocalLog) => RemoteLog) | undefined;
+  readonly tier?: RemoteStorage | undefined;
 }
 
 /** For tests: overrides a partition's commit policy. Returns null to use the default. */
@@ -184,6 +184,18 @@ export class PartitionStore {
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
+  /** Fills a partition that `create` has just created. See `RemoteStorage.fillFromBackup`. */
+  async fillFromBackup(key: PartitionKey, settings: ReplicaSettings, clusterId: string): Promise<void> {
+    const { tier } = this.#options;
+    if (tier === undefined) return;
+    const { log } = await this.#openFiles(key, settings);
+    try {
+      await tier.fillFromBackup({ clusterId, topicId: key.topicId, partition: key.partition }, log);
+    } finally {
+      await log.close();
+    }
+  }
+
   /**
    * Moves the readable partitions into a new LSM store; see `SharedLsmStore.salvage`. The others are missing afterwards.
    * `closeReplicas` must close every log in the store. `onStep` may throw to abort.
@@ -297,7 +309,7 @@ export class PartitionStore {
     settings: ReplicaSettings,
     storage?: SegmentStorage,
   ): Replica {
-    const { node, clock, flushIntervalMs, member, commitPolicyOf, createRemoteLog } = this.#options;
+    const { node, clock, flushIntervalMs, member, commitPolicyOf, tier } = this.#options;
     const { topic, topicId, partition, nodes } = key;
     const replicated = nodes === null ? null : { topic, topicId, partition, nodes };
     const joined = replicated === null ? null : member?.join(replicated, log) ?? null;
@@ -309,9 +321,8 @@ export class PartitionStore {
       clock,
       settings,
       flushIntervalMs,
-      createRemoteLog: createRemoteLog && storage
-        ? (replica) => createRemoteLog({ topicId, replica, log, storage })
-        : null,
+      createRemoteLog: tier && storage ? (replica) => tier.createRemoteLog({ topicId, replica, log, storage }) : null,
+      fence: tier,
       ...(policy === null ? {} : { commitPolicy: policy }),
       ...(replicated === null
         ? {}
@@ -563,7 +574,8 @@ async function readCompletely(log: PartitionLog): Promise<void> {
   }
 }
 
-function identityOf(topicId: string, partition: PartitionId): Uint8Array {
+/** The bytes that the checksums of a log's checkpoint files include. */
+export function identityOf(topicId: string, partition: PartitionId): Uint8Array {
   const identity = new Uint8Array(20);
   identity.set(parseUuid(topicId) ?? new Uint8Array(16));
   new DataView(identity.buffer).setUint32(16, partition);
@@ -579,7 +591,7 @@ async function isNewLog(disk: Disk, directory: string): Promise<boolean> {
   return true;
 }
 
-async function removeRecursively(disk: Disk, directory: string): Promise<void> {
+export async function removeRecursively(disk: Disk, directory: string): Promise<void> {
   const status = await disk.status(directory);
   if (status === null) return;
   if (status.kind === "directory") {

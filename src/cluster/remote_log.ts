@@ -1,7 +1,8 @@
 /**
  * A replica's interface to the part of its log in tiered storage. Implemented by `tiered_storage/remote_partition.ts`.
  */
-import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
+import type { SentinelError } from "../base/errors.ts";
+import type { Epoch, Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { OmittedBytes } from "../storage/committed_reader.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
@@ -34,6 +35,18 @@ export interface RemoteLog {
   /** Schedules a retention pass over the remote log. Returns immediately, without waiting for the object store. */
   scheduleRetention(): void;
   close(): void;
+}
+
+/** What the partitions of a node need from its object store. */
+export interface RemoteStorage {
+  readonly createRemoteLog: (local: LocalLog) => RemoteLog;
+  /** Copies the backup that the cluster `clusterId` is restoring into an empty log. */
+  readonly fillFromBackup: (
+    partition: { clusterId: string; topicId: string; partition: PartitionId },
+    log: PartitionLog,
+  ) => Promise<void>;
+  /** The error for all appends while this node may have lost the bucket to another broker, or null. */
+  readonly writeRejection: SentinelError | null;
 }
 
 /** The part of a tiered partition that is stored on this node. */

@@ -58,6 +58,11 @@ export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name);
 }
 
+/** Whether a restore from the object store brings the topic back. The transactions of a lost cluster must not continue. */
+export function isRestorable(name: string): boolean {
+  return name !== TRANSACTIONS_TOPIC && name !== IDEMPOTENCY_TOPIC;
+}
+
 /** Throws `invalid_topic`, as Kafka does, if `name` is an internal topic, which clients must not modify. */
 export function assertNotInternal(name: string): void {
   if (isInternalTopic(name)) {

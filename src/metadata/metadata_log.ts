@@ -391,7 +391,7 @@ export class MetadataLog {
 }
 
 /** Splits the records into parts of about one megabyte. Returns one empty part if there are no records. */
-function splitIntoParts(records: readonly MetadataRecord[]): MetadataRecord[][] {
+export function splitIntoParts(records: readonly MetadataRecord[]): MetadataRecord[][] {
   const parts: MetadataRecord[][] = [[]];
   let chars = 0;
   for (const record of records) {

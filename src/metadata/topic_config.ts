@@ -12,6 +12,7 @@ import type { ReplicaSettings } from "../cluster/replica.ts";
 import type { Codec } from "../platform/compression.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { ConfigType } from "./config_entry.ts";
+import { isRestorable } from "./internal_topics.ts";
 import {
   type ConfigDefinition,
   INT32_MAX,
@@ -419,6 +420,12 @@ const DELETE_ON_DISABLE = "remote.log.delete.on.disable";
 
 export function isTiered({ config }: Pick<StoredSettings, "config">): boolean {
   return config[REMOTE_STORAGE] === "true";
+}
+
+/** Whether a broker with a bucket backs the topic up, because it cannot be tiered and has not been excluded. */
+export function hasBackup(topic: StoredSettings & { readonly name: string }): boolean {
+  return topic.config[REMOTE_STORAGE] === undefined && tieredStorageConflict(topic) !== null &&
+    isRestorable(topic.name);
 }
 
 /** Returns the config that makes a topic ineligible for tiered storage, or null. */

@@ -30,6 +30,8 @@ export interface TopicEntry extends StoredSettings {
   readonly growsTo?: number;
   /** For a restored topic, the offset at which each partition's log started in this cluster. */
   readonly firstOffsets?: readonly Offset[];
+  /** For a topic that was restored from a log backup: the id of the cluster whose first replicas copy that backup. */
+  readonly restoredBy?: string;
   /** Recent partition counts, each with the time at which it ended. Deduplication looks for earlier attempts there. */
   readonly previousCounts?: readonly (readonly [partitions: number, untilMs: TimestampMs])[];
   /** The principal that created the topic, whose share it counts against. Older nodes ignore the field. */
@@ -58,6 +60,7 @@ export function topicRecord(entry: TopicEntry): MetadataRecord {
     ...optionalFields,
     ...moved,
     ...(firstOffsets && { firstOffsets }),
+    ...(entry.restoredBy === undefined ? {} : { restoredBy: entry.restoredBy }),
     ...(previousCounts && { previousCounts }),
     ...(entry.owner === undefined ? {} : { owner: entry.owner }),
     config,
@@ -174,6 +177,7 @@ export class TopicTable {
           moves: moves(record),
           ...(record["growsTo"] === undefined ? {} : { growsTo: readCount(record, "growsTo") }),
           ...readFirstOffsets(record),
+          ...(record["restoredBy"] === undefined ? {} : { restoredBy: readString(record, "restoredBy") }),
           ...readPreviousCounts(record),
           ...(record["owner"] === undefined ? {} : { owner: readString(record, "owner") }),
         });

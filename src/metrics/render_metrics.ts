@@ -182,7 +182,7 @@ function bucketFamilies(counters: BrokerCounters): string {
     ) +
     gauge(
       "sentinel_bucket_saved_timestamp_seconds",
-      "Unix time at which this node last saved topic metadata and committed offsets to the object store",
+      "On the controller, the Unix time before which every acknowledged write is in the object store",
       Math.floor(counters.bucketSavedMs / 1_000),
     );
 }

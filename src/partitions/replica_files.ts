@@ -66,11 +66,19 @@ export class ReplicaFiles {
     });
   }
 
-  /** Creates empty logs without rows. They are durable when the promise resolves. */
-  async create(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
+  /**
+   * Creates logs without rows. They are empty unless they are the first replicas of a restored topic, and durable when
+   * the promise resolves.
+   */
+  async create(entry: TopicEntry, partitions: readonly PartitionId[], settings: TopicSettings): Promise<void> {
     if (partitions.length === 0) return;
     const { store } = this.#options;
-    await this.#each(partitions, (partition) => store.create(keyOf(entry, partition)));
+    await this.#each(partitions, async (partition) => {
+      const key = keyOf(entry, partition);
+      await store.create(key);
+      if (entry.restoredBy === undefined || entry.moves.has(partition)) return;
+      await store.fillFromBackup(key, settings.replica, entry.restoredBy);
+    });
     await store.syncEntries(entry.engine);
   }
 

@@ -143,7 +143,7 @@ export class ReplicaReconciler {
     const newPartitions = partitionsOf(entry, from);
     let added: readonly Replica[] = [];
     try {
-      await this.#files.create(entry, newPartitions);
+      await this.#files.create(entry, newPartitions, this.#settingsOf(entry));
       const opened = await this.#open(entry, newPartitions, this.#settingsOf(entry));
       added = newPartitions.map((partition) => opened.get(partition)!);
       const failed = added.find((replica) => replica.failure !== null);
@@ -423,7 +423,7 @@ export class ReplicaReconciler {
   /** Creates all of these replicas and returns null, or creates none and returns the error. */
   async #create(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<SentinelError | null> {
     try {
-      await this.#files.create(entry, partitions);
+      await this.#files.create(entry, partitions, this.#settingsOf(entry));
       await this.#files.putRows(entry, partitions);
       return null;
     } catch (thrown) {

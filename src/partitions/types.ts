@@ -4,7 +4,7 @@ import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from
 import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/peers.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
-import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
+import type { RemoteStorage } from "../cluster/remote_log.ts";
 import type { RecordInput, Schedule } from "../records/record.ts";
 import type { TopicRegistry } from "./topic_registry.ts";
 import type { CommitPolicyFactory } from "../cluster/partition_store.ts";
@@ -361,7 +361,7 @@ export interface BrokerCounters {
   bucketFailures: number;
   /** Bytes that await upload, in the partitions that this node leads. */
   readonly bucketPendingBytes: number;
-  /** The topics and offsets in the object store are at least as recent as this time. 0 if this node has saved none. */
+  /** Every write before this time is in the object store. 0 unless this node has recorded that as the controller. */
   bucketSavedMs: TimestampMs;
   /** Bytes read by the scrubber, and its completed passes. */
   scrubReadBytes: number;
@@ -403,10 +403,30 @@ export interface BrokerHooks {
   readonly commitPolicyOf?: CommitPolicyFactory;
 }
 
-export interface BucketHooks {
-  readonly createRemoteLog: (present: LocalLog) => RemoteLog;
+export interface BucketHooks extends RemoteStorage {
   /** Set by the broker. */
   topics: TopicRegistry;
+  /** Whether topics are being restored, so that the groups may be missing. */
+  readonly isRestoring: boolean;
+  /** With `upload`, it also starts uploading everything, without waiting for the upload interval. */
+  backupReport(upload: boolean): BackupReport;
+}
+
+/** How far the object store is behind. */
+export interface BackupStatus {
+  /** Every write that was acknowledged at least this long ago is in the bucket. Null if that is unknown. */
+  readonly behindMs: number | null;
+  /** Approximately how much is not uploaded. */
+  readonly pendingBytes: number;
+  /** Why uploads are failing, or why `behindMs` is unknown. */
+  readonly errors: readonly string[];
+}
+
+/** The status of the partitions that one node leads. */
+export interface BackupReport extends BackupStatus {
+  readonly partitions: number;
+  /** The number of partitions in the cluster that belong in the bucket. */
+  readonly expectedPartitions: number;
 }
 
 /**

@@ -11,8 +11,8 @@ import type { RecordCursor } from "./record_cursor.ts";
 
 const CRC_START = 21;
 const MAGIC = 2;
-const CODEC_MASK = 7;
 const TRANSACTIONAL_BIT = 1 << 4;
+const CODEC_MASK = 7;
 const DELETE_HORIZON_BIT = 1 << 6;
 const TIMESTAMP_NONE = -1;
 /** The most that a record can grow when the base timestamp changes, through its delta and length fields. */
@@ -95,6 +95,21 @@ export function gapBatch(
   const batch = new RecordBatch(bytes);
   batch.stamp(range.baseOffset, range.leaderEpoch);
   return batch;
+}
+
+/**
+ * Returns a copy of a data batch that belongs to no producer, transaction or leader epoch. A deduplication id, which is
+ * a negative producer id, is kept.
+ */
+export function withoutProducer(batch: RecordBatch): RecordBatch {
+  const copy = new RecordBatch(new Uint8Array(batch.bytes));
+  copy.stamp(batch.baseOffset, 0);
+  if (!batch.hasProducerId) return copy;
+  const view = new DataView(copy.bytes.buffer);
+  view.setInt16(21, batch.attributes & ~TRANSACTIONAL_BIT);
+  copy.bytes.fill(0xff, 43, 57);
+  view.setUint32(17, crc32c(copy.bytes, CRC_START));
+  return copy;
 }
 
 /** Copies records into a new buffer. If a base timestamp is given, their timestamp deltas are recomputed against it. */

@@ -52,6 +52,12 @@ export function pushKeys(text: string): readonly Uint8Array[] | SecretFileError 
   return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "push"));
 }
 
+/** Like `adminPasswords`, but derives the AES-256 keys that encrypt credentials in the object store. */
+export function bucketKeys(text: string): readonly Uint8Array[] | SecretFileError {
+  const secrets = parseSecrets(text);
+  return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "bucket"));
+}
+
 /** Why a secret file is invalid. The message is meant to follow the file's name. */
 export interface SecretFileError {
   readonly error: string;

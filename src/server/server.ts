@@ -6,7 +6,7 @@
  *
  * Shutdown: finish push requests, transfer leadership, complete long polls, stop accepting connections, drain requests in flight (or abort
  * them at the deadline), sync the logs and mark them clean, unlock the data directory. Durability of acknowledged
- * records does not depend on this sequence.
+ * records does not depend on this sequence, unless the disk is discarded: see `TieredStorage.shutDown`.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -41,7 +41,7 @@ import { HandlerRegistry, type KafkaServices } from "../protocols/kafka/handler.
 import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
-import { adminPasswords as readAdminPasswords, pushKeys } from "../sasl/secret_file.ts";
+import { adminPasswords as readAdminPasswords, bucketKeys, pushKeys } from "../sasl/secret_file.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
 import { CertificateFiles } from "./certificate_files.ts";
@@ -76,7 +76,7 @@ export interface ServerHooks {
   readonly onStep?: (step: StartStep) => void;
   /** Resolves when shutdown is requested, which aborts waiting for peers. */
   readonly shutdownRequested?: Promise<void>;
-  /** See `BootstrapHooks.onRemoved`. */
+  /** See `BootstrapHooks.onRemoved`. Also called when another broker gets the bucket. */
   readonly onRemoved?: (reason: string) => void;
   /** See `BootstrapHooks.onDuplicate`. */
   readonly onDuplicate?: (reason: string) => void;
@@ -206,21 +206,30 @@ async function startParts(
     await beforeListen?.();
     await parts.listen();
   } catch (thrown) {
-    await parts.stop(0);
+    // A broker that has just resumed must close the bucket again, because its disk may not outlive it.
+    await parts.stop(bucket === undefined ? 0 : settings.shutdownTimeoutMs).catch((error: Error) =>
+      hooks.log("error", error.message)
+    );
     throw thrown;
   }
   return parts;
 }
 
 async function openTieredStorage(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<TieredStorage> {
+  const { secretFile } = settings;
   const tier = new TieredStorage(
     platform,
     await platform.outbound!.openTieredStorage(settings.bucket!),
     settings,
     hooks.log,
+    {
+      keys: secretFile === undefined ? [] : await readSecretFile(platform.files, secretFile, bucketKeys),
+      onRelinquished: hooks.onRemoved,
+    },
   );
-  // A restore can wait for a long time, so let a shutdown request interrupt it.
-  void hooks.shutdownRequested?.then(() => tier.stop());
+  // A handover or a restore can wait for a long time, so let a shutdown request interrupt it.
+  void hooks.shutdownRequested?.then(() => tier.interrupt());
+  await tier.acquire();
   return tier;
 }
 
@@ -344,6 +353,8 @@ class ServerParts implements Server {
   }
 
   async #stop(deadlineMs: number): Promise<void> {
+    const { clock } = this.#platform;
+    const endMs = clock.monotonicMs() + deadlineMs;
     this.#certificate?.stop();
     await this.broker.drainPush(Math.min(deadlineMs / 10, PUSH_LIMITS.drainMsMax));
     // Transfer leadership early, while clients can still fetch the new leaders from this node.
@@ -358,13 +369,13 @@ class ServerParts implements Server {
     }
     this.broker.endWaits();
     this.#app?.stop();
-    // Requests get most of the deadline. The rest is reserved for closing storage.
-    const requestsMs = deadlineMs * 0.8;
+    // Requests get part of the deadline. The rest is reserved for closing storage, and for the final upload.
+    const requestsMs = deadlineMs * (this.#bucket?.isStandalone === true ? 0.2 : 0.8);
     await Promise.all([...this.#binaryListeners, this.#httpListener].map((listener) => listener?.stop(requestsMs)));
     for (const cancel of this.#cancelTimers) cancel();
     this.#authenticator.close();
     this.#authenticator.audit?.flush();
-    await Promise.all([this.#bucket?.close(), this.broker.close()]);
+    await (this.#bucket?.shutDown(Math.max(0, endMs - clock.monotonicMs())) ?? this.broker.close());
     await this.#node?.close();
   }
 

@@ -203,8 +203,7 @@ async function openLocked<Opened>(
   path: string,
   use: (lock: DiskLock, meta: Meta | null) => Opened | Promise<Opened>,
 ): Promise<Opened> {
-  await createRoot(disk, path);
-  const lock = await lockDirectory(disk, path);
+  const lock = await lockDataDirectory(disk, path);
   try {
     const meta = await readMeta(disk, path);
     if (meta === null) await assertUnused(disk, path);
@@ -238,7 +237,9 @@ function parentOf(path: string): string {
   return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
 }
 
-async function lockDirectory(disk: Disk, path: string): Promise<DiskLock> {
+/** Creates the directory if necessary. Rejects with `storage_error` if another process holds the lock. */
+export async function lockDataDirectory(disk: Disk, path: string): Promise<DiskLock> {
+  await createRoot(disk, path);
   try {
     return await disk.lock(`${path}/${LOCK_FILE}`);
   } catch (thrown) {
@@ -249,7 +250,8 @@ async function lockDirectory(disk: Disk, path: string): Promise<DiskLock> {
   }
 }
 
-async function assertUnused(disk: Disk, path: string): Promise<void> {
+/** Rejects with `storage_error` if a directory without an identity has files that a broker did not create. */
+export async function assertUnused(disk: Disk, path: string): Promise<void> {
   for (const name of await disk.list(path)) {
     // The metadata log and its node state entry are created before the identity, so a crash can leave only them.
     const isEarly = name === NODE_STATE_FILE || name.startsWith("__cluster_metadata-");

@@ -1,14 +1,20 @@
 /**
- * Maintains the catalog. Every node verifies who owns the bucket, and the controller saves topics and committed
- * offsets.
+ * Maintains the catalog. Every node verifies who owns the bucket, and the controller saves the metadata and runs a
+ * restore.
  */
 import { inParallel } from "../base/async.ts";
-import { type ErrorCode, isPlatformError, SentinelError } from "../base/errors.ts";
+import { isPlatformError, SentinelError } from "../base/errors.ts";
 import type { Offset } from "../base/ids.ts";
-import { isInternalTopic } from "../metadata/internal_topics.ts";
-import { isTiered, REMOTE_STORAGE, tieredStorageConflict, withGuaranteedMinIsr } from "../metadata/topic_config.ts";
+import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
+import { decodeUtf8 } from "../bytes/utf8.ts";
+import { isInternalTopic, isRestorable, OFFSETS_TOPIC } from "../metadata/internal_topics.ts";
+import type { MetadataRecord } from "../metadata/metadata_log.ts";
+import { hasBackup, isTiered, REMOTE_STORAGE, withGuaranteedMinIsr } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
+import type { ObjectStore } from "../platform/object_store.ts";
 import { isCorruption } from "../storage/corruption.ts";
+import type { BucketCipher } from "./bucket_cipher.ts";
+import { adoptBackup } from "./log_backup.ts";
 import {
   CATALOG,
   type Catalog,
@@ -21,15 +27,22 @@ import {
   MANIFEST_NAME,
   VersionedObject,
 } from "./manifests.ts";
+import { rewriteGroups } from "./restore_groups.ts";
 import type { TieredStorage } from "./tiered_storage.ts";
+
+type CatalogTopic = Catalog["topics"][number];
 
 export class CatalogSync {
   /** A restore was requested or is in progress, and this node has not yet seen it complete. */
   isRestoring: boolean;
+  /** Whether this node may take the bucket over from another cluster. */
+  mayRestore = false;
+  /** The catalog reflects the metadata log below this offset, as saved by this node. */
+  savedOffset: Offset = -1;
   readonly #tier: TieredStorage;
-  /** The ids of the topics that have already been logged as excluded from tiered storage. */
-  #loggedExclusions = new Set<string>();
-  #saved = { metadataOffset: -1, groupsMs: -Infinity };
+  /** The plaintext of `Catalog.metadata` as this node last saved it. The ciphertext differs each time. */
+  #saved: { readonly text: string; readonly metadata: string } | null = null;
+  #hasLegacyGroups = false;
 
   constructor(tier: TieredStorage) {
     this.#tier = tier;
@@ -37,7 +50,7 @@ export class CatalogSync {
   }
 
   get entries(): TopicEntry[] {
-    return [...this.#tier.topics.values()].map(({ entry }) => entry).filter(({ name }) => !isInternalTopic(name));
+    return [...this.#tier.topics.values()].map(({ entry }) => entry).filter(({ name }) => isRestorable(name));
   }
 
   /**
@@ -46,11 +59,11 @@ export class CatalogSync {
    */
   async claim(): Promise<boolean> {
     const tier = this.#tier;
-    const { clusterId, settings, bucket } = tier;
+    const { clusterId, settings, bucket, ownership } = tier;
     const bucketError = (detail: string) => new SentinelError("invalid_config", `${bucket.name} ${detail}`);
     const object = this.#catalogObject();
     // Read the topics before the catalog. In between, another node may claim the bucket and create topics.
-    const { entries } = this;
+    const entries = this.entries.filter(({ name }) => !isInternalTopic(name));
     let catalog = await object.load();
     if (catalog === null) {
       if (settings.restore) throw bucketError(`has no ${CATALOG_KEY}: there is nothing to restore`);
@@ -60,62 +73,74 @@ export class CatalogSync {
           `is empty, but topic ${tiered.name} uses tiered storage. If its bucket is lost, add --bucket-reinitialize`,
         );
       }
-      return await object.swap({ clusterId, isRestoring: false, metadataOffset: 0, topics: [], groups: [] });
+      catalog = { clusterId, isRestoring: false, metadataOffset: 0, topics: [], groups: [] };
+      if (!await object.swap(catalog)) return false;
     }
     if (catalog.clusterId !== clusterId) {
-      const owner = `belongs to cluster ${catalog.clusterId}, but this is cluster ${clusterId}`;
-      if (!settings.restore) {
-        throw bucketError(`${owner}. Use another prefix, or sentinel restore if that cluster is lost`);
+      // An earlier attempt may have replaced the owner already.
+      if (!await ownership.takeOver(false)) {
+        const owner = `belongs to cluster ${catalog.clusterId}, but this is cluster ${clusterId}`;
+        if (!this.mayRestore) {
+          throw bucketError(`${owner}. Use another prefix, or sentinel restore if that cluster is lost`);
+        }
+        if (entries.length > 0) throw bucketError(`${owner}, which has topics. Restore into an empty data directory`);
+        // With the wrong secret, fail before the old cluster is displaced.
+        metadataToRestore(tier, catalog);
       }
-      if (entries.length > 0) throw bucketError(`${owner}, which has topics. Restore into an empty data directory`);
+      this.isRestoring = true;
       catalog = { ...catalog, clusterId, isRestoring: true, metadataOffset: 0 };
-      if (!tier.isController || !await object.swap(catalog)) return false;
+      if (!tier.isController || !await ownership.takeOver(true) || !await object.swap(catalog)) return false;
     }
+    const { displacedLeaseMs } = await ownership.confirm(catalog.isRestoring);
+    tier.watchOwner();
     this.isRestoring = catalog.isRestoring;
     if (catalog.isRestoring && tier.isController) {
+      await tier.waitForLease(displacedLeaseMs);
       await restoreCatalog(tier, catalog);
       await object.swap({ ...catalog, isRestoring: false, metadataOffset: tier.broker.metadataOffset });
     }
     return !catalog.isRestoring;
   }
 
-  /** Topics are saved whenever the metadata changes, and committed offsets once per upload interval. */
+  /** The catalog is saved whenever the metadata changes. */
   get isDue(): boolean {
-    return this.#tier.broker.metadataOffset !== this.#saved.metadataOffset || this.#areGroupsDue;
-  }
-
-  get #areGroupsDue(): boolean {
-    const { clock, settings } = this.#tier;
-    return clock.monotonicMs() - this.#saved.groupsMs >= settings.bucketUploadInterval * 1_000;
+    const { broker } = this.#tier;
+    return broker.metadataOffset !== this.savedOffset || (this.#hasLegacyGroups && broker.counters.bucketSavedMs > 0);
   }
 
   /** Runs only on the controller. */
   async save(): Promise<void> {
-    const { broker, clock } = this.#tier;
+    const { broker, cipher } = this.#tier;
     const object = this.#catalogObject();
     const before = await this.#loadOwn(object);
     await this.#enableTiering();
-    const [nowMs, startedMs, areGroupsDue] = [clock.nowMs(), clock.monotonicMs(), this.#areGroupsDue];
-    const { groups, error } = areGroupsDue ? await this.#groups(before.groups) : { groups: before.groups, error: null };
     const { metadataOffset } = broker;
-    const topics = this.entries.map(({ name, topicId, partitions, assignment, config, engine, growsTo }) => {
+    const topics = this.entries.map((entry): CatalogTopic => {
+      const { name, topicId, partitions, assignment, engine, growsTo, owner } = entry;
       const replicas = growsTo ?? assignment?.[0]?.length ?? null;
-      const restored = this.#tier.topics.brokerConfigs.configForRestore(name, config);
-      return { name, topicId, partitions, replicas, config: { ...restored, "storage.engine": engine } };
+      const inherited = this.#tier.topics.brokerConfigs.configForRestore(name, entry.config);
+      const optional = { ...owner !== undefined && { owner }, ...hasBackup(entry) && { hasBackup: true as const } };
+      return { name, topicId, partitions, replicas, config: { ...inherited, "storage.engine": engine }, ...optional };
     });
-    const after = { ...before, metadataOffset, topics, groups };
-    if (JSON.stringify(after) !== JSON.stringify(before)) await object.store(after);
-    // Coordinators load briefly after a startup or an election. The next check retries.
-    if (error === "coordinator_loading") return;
-    if (error !== null) throw new SentinelError(error, `Cannot fetch the offsets of all groups: ${error}`);
-    this.#saved = { metadataOffset, groupsMs: areGroupsDue ? startedMs : this.#saved.groupsMs };
-    if (areGroupsDue) broker.counters.bucketSavedMs = nowMs;
+    const text = JSON.stringify(broker.portableMetadata());
+    const metadata = this.#saved?.text === text
+      ? this.#saved.metadata
+      : encodeBase64(cipher.encrypt(new TextEncoder().encode(text), CATALOG_KEY));
+    const groups = broker.counters.bucketSavedMs > 0 ? [] : before.groups;
+    await object.store({ ...before, metadataOffset, topics, metadata, groups });
+    this.#saved = { text, metadata };
+    this.#hasLegacyGroups = groups.length > 0;
+    this.savedOffset = metadataOffset;
   }
 
-  /** The ids of the topics whose objects are still needed, by this cluster or by a restore from the catalog. */
-  async liveTopics(): Promise<ReadonlySet<string>> {
+  /** The folders (`topics/<id>` and `backups/<id>`) that this cluster, or a restore from the catalog, still needs. */
+  async liveFolders(): Promise<ReadonlySet<string>> {
     const { topics } = await this.#loadOwn(this.#catalogObject());
-    return new Set([...topics, ...this.entries].filter(isTiered).map(({ topicId }) => topicId));
+    const backedUp = [...topics.filter((topic) => topic.hasBackup), ...this.entries.filter(hasBackup)];
+    return new Set([
+      ...[...topics, ...this.entries].filter(isTiered).map(({ topicId }) => `topics/${topicId}`),
+      ...backedUp.map(({ topicId }) => `backups/${topicId}`),
+    ]);
   }
 
   #catalogObject(): VersionedObject<Catalog> {
@@ -134,83 +159,103 @@ export class CatalogSync {
 
   /** Enables tiering for topics created before it was configured. Any topic alteration sets `remote.storage.enable`. */
   async #enableTiering(): Promise<void> {
-    const undecided = this.entries.filter(({ config }) => config[REMOTE_STORAGE] === undefined);
-    for (const entry of undecided) {
-      const conflict = tieredStorageConflict(entry);
-      if (conflict === null) await this.#tier.topics.controller.alter(entry.name, {});
-      else if (!this.#loggedExclusions.has(entry.topicId)) {
-        this.#tier.log("warn", `Topic ${entry.name} is excluded from tiered storage: it has ${conflict}`);
-      }
-    }
-    this.#loggedExclusions = new Set(undecided.map(({ topicId }) => topicId));
-  }
-
-  /** Collects committed offsets. A group whose coordinator is unavailable keeps its previously saved offsets. */
-  async #groups(before: Catalog["groups"]): Promise<{ groups: Catalog["groups"]; error: ErrorCode | null }> {
-    const { broker: { routed: { groups } }, topics } = this.#tier;
-    const all = new Map(before.map(({ groupId, offsets }) => [groupId, offsets]));
-    const listed = await groups.list();
-    let failure = listed.error;
-    for (const { groupId } of listed.groups) all.set(groupId, all.get(groupId) ?? []);
-    const ids = [...all.keys()];
-    await inParallel(ids.length, async (at) => {
-      const { error, offsets } = await groups.fetchOffsets(ids[at]!, null);
-      const saved = offsets.flatMap(({ topic, partition, committed }) => {
-        const topicId = committed?.topicId ?? topics.get(topic)?.entry.topicId;
-        if (committed === null || topicId === undefined) return [];
-        return [{ topicId, partition, offset: committed.offset, metadata: committed.metadata }];
-      });
-      if (error === null) all.set(ids[at]!, saved);
-      failure ??= error;
-    });
-    const kept = [...all].flatMap(([groupId, offsets]) => offsets.length === 0 ? [] : [{ groupId, offsets }]);
-    return { groups: kept, error: failure };
+    const undecided = this.entries.filter((entry) => entry.config[REMOTE_STORAGE] === undefined && !hasBackup(entry));
+    for (const { name } of undecided) await this.#tier.topics.controller.alter(name, {});
   }
 }
 
+/** Returns null if the catalog has no metadata. Fails with `invalid_config` if it was encrypted with another secret. */
+export function decryptMetadata(bucket: ObjectStore, cipher: BucketCipher, catalog: Catalog): MetadataRecord[] | null {
+  if (catalog.metadata === undefined) return null;
+  const bytes = cipher.decrypt(decodeBase64(catalog.metadata) ?? new Uint8Array(), CATALOG_KEY);
+  if (bytes !== null) return JSON.parse(decodeUtf8(bytes)!);
+  const detail = `The users and ACLs in ${bucket.name} are encrypted with another secret. Use the --secret-file of ` +
+    "the cluster that wrote them, or restore without them by adding --bucket-discard-credentials";
+  throw new SentinelError("invalid_config", detail);
+}
+
+function metadataToRestore({ bucket, cipher, settings }: TieredStorage, catalog: Catalog): MetadataRecord[] | null {
+  return settings.bucketDiscardCredentials ? null : decryptMetadata(bucket, cipher, catalog);
+}
+
 /**
- * Restore creates the catalog's topics and groups in the cluster that took over the bucket. No records are copied: each
- * local log starts where its manifest ends. Every step is idempotent, so an interrupted restore resumes at the next
- * startup.
+ * Restore creates the catalog's metadata and topics in the cluster that took over the bucket. A tiered log starts where
+ * its manifest ends, and the replicas of other logs copy their backup. Every step is idempotent, so an interrupted
+ * restore resumes at the next startup.
  */
 
 const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
 
 /** Runs only on the controller. */
-async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog): Promise<void> {
-  // The bucket has no ACLs, and a client certificate needs no user. Deny access before any record becomes readable.
-  await tier.broker.securityStore.enforceAcls();
-  if (tier.settings.secretFile !== undefined) {
-    tier.log("warn", "ACLs are not restored: users have no permissions until you create ACLs with sentinel acls add");
+async function restoreCatalog(tier: TieredStorage, catalog: Catalog): Promise<void> {
+  // Access control comes first, before any record becomes readable.
+  const records = metadataToRestore(tier, catalog);
+  if (records !== null) await tier.broker.importMetadata(records);
+  else {
+    // A client certificate needs no user, and would have full access without ACLs.
+    await tier.broker.securityStore.enforceAcls();
+    if (tier.settings.secretFile !== undefined) {
+      tier.log("warn", "ACLs are not restored: users have no permissions until you create ACLs with sentinel acls add");
+    }
   }
+  // Coordinators discard the state of topics that they do not know, so their own topics come last.
+  const rank = ({ name }: CatalogTopic): number => name === OFFSETS_TOPIC ? 2 : isInternalTopic(name) ? 1 : 0;
+  const topics = [0, 1, 2].flatMap((each) => catalog.topics.filter((topic) => rank(topic) === each));
+  const ends = new Map<string, readonly Offset[]>();
   for (const [at, topic] of topics.entries()) {
+    const endOffsets = await adoptTopic(tier, topic, ends);
+    ends.set(topic.name, endOffsets);
     if (tier.topics.nameOf(topic.topicId) !== null) continue;
-    await restoreTopic(tier, topic);
+    await restoreTopic(tier, topic, endOffsets);
     const restored = `Restored topic ${topic.name} (${at + 1} of ${topics.length})`;
-    if (isTiered(topic)) tier.log("info", restored);
-    else tier.log("warn", `${restored} without records: it did not use tiered storage`);
+    if (isTiered(topic) || topic.hasBackup) tier.log("info", restored);
+    else tier.log("warn", `${restored} without records: it was excluded from the backup`);
   }
-  await inParallel(groups.length, (at) => restoreGroup(tier, groups[at]!));
-  tier.log("info", `Restored ${topics.length} topics and ${groups.length} groups from ${tier.bucket.name}`);
+  await inParallel(catalog.groups.length, (at) => restoreGroup(tier, catalog.groups[at]!));
+  tier.log("info", `Restored ${topics.length} topics from ${tier.bucket.name}`);
 }
 
-async function restoreTopic(tier: TieredStorage, topic: Catalog["topics"][number]): Promise<void> {
+/** Returns the end offset of each restored partition. `ends` has those of the topics that were adopted before. */
+async function adoptTopic(
+  tier: TieredStorage,
+  topic: CatalogTopic,
+  ends: ReadonlyMap<string, readonly Offset[]>,
+): Promise<Offset[]> {
   const { name, topicId, partitions } = topic;
-  const config = withGuaranteedMinIsr(topic.config);
-  const firstOffsets: Offset[] = [];
-  await inParallel(isTiered(topic) ? partitions : 0, async (partition) => {
-    firstOffsets[partition] = await adoptManifest(tier, folderOf(topicId, partition));
+  const endOf = (of: string, partition: number) => ends.get(of)?.[partition];
+  const rewrite = name === OFFSETS_TOPIC ? rewriteGroups(tier.platform.compression, endOf) : null;
+  const endOffsets = new Array<Offset>(partitions).fill(0);
+  await inParallel(partitions, async (partition) => {
+    if (isTiered(topic)) endOffsets[partition] = await adoptManifest(tier, folderOf(topicId, partition));
+    else if (topic.hasBackup) endOffsets[partition] = await adoptBackup(tier, topicId, partition, rewrite);
   });
+  return endOffsets;
+}
+
+async function restoreTopic(tier: TieredStorage, topic: CatalogTopic, endOffsets: readonly Offset[]): Promise<void> {
+  const { name, topicId, partitions, owner } = topic;
+  const { controller } = tier.topics;
+  const config = withGuaranteedMinIsr(topic.config);
   const { nodes, down } = tier.broker.describeCluster();
   const others = [...nodes, ...down].filter(({ id }) => id !== tier.settings.nodeId);
   // With too few nodes, use the default replication factor, which grows as nodes join.
   const replicas = topic.replicas !== null && topic.replicas <= others.length + 1 ? topic.replicas : -1;
+  const preserved = {
+    topicId,
+    ...owner !== undefined && { owner },
+    ...isTiered(topic) && { firstOffsets: endOffsets },
+    ...topic.hasBackup && { restoredBy: tier.clusterId },
+  };
+  // Each new controller creates an empty offsets topic, unless there is one.
+  const empty = isInternalTopic(name) ? tier.topics.get(name)?.entry.topicId : undefined;
+  if (empty !== undefined && empty !== topicId) await controller.delete(name, empty);
   try {
-    await tier.topics.controller.restore(name, { partitions, config, replicas }, { topicId, firstOffsets });
+    await controller.restore(name, { partitions, config, replicas }, preserved);
   } catch (thrown) {
+    if (!(thrown instanceof SentinelError && thrown.code === "topic_exists")) throw thrown;
     // An earlier attempt created the topic, and this node had not applied that metadata record yet.
-    const exists = thrown instanceof SentinelError && thrown.code === "topic_exists";
-    if (!exists || tier.topics.nameOf(topicId) === null) throw thrown;
+    if (tier.topics.nameOf(topicId) !== null) return;
+    throw isInternalTopic(name) ? new SentinelError("not_leader", `${name} was created during its restore`) : thrown;
   }
 }
 
@@ -247,8 +292,7 @@ async function visibleEndOf(tier: TieredStorage, folder: string, manifest: Manif
 }
 
 /**
- * Clamps committed offsets to the restored log end. The group may have consumed records that were never uploaded, and
- * must not skip the new records that reuse those offsets.
+ * Restores the offsets in a catalog of version 0.2, clamped to the restored log end as in `restore_groups.ts`.
  */
 async function restoreGroup({ broker, topics }: TieredStorage, { groupId, offsets }: Catalog["groups"][number]) {
   const commits = offsets.flatMap(({ topicId, partition, offset, metadata }) => {

@@ -1,13 +1,17 @@
 /**
  * The layout of a bucket, relative to its prefix:
  *
- *   cluster.json                                       the catalog: owning cluster, topics and committed offsets
+ *   owner.json                                         who may write, and whether the bucket is cleanly closed
+ *   cluster.json                                       the catalog: topics, and the other metadata in encrypted form
  *   topics/<id>/<partition>/manifest.json              the segments of the partition's remote log
  *   topics/<id>/<partition>/<base>-<epoch>-<nonce>.log a copy of a local segment, with its .index and .timeindex,
  *                                                      and .aborted if it has aborted transactions
+ *   backups/<id>/<partition>/manifest.json             the chunks of a compacted, LSM or internal partition
+ *   backups/<id>/<partition>/<nonce>.log               a chunk: record batches, with gaps between their offsets
+ *   images/<nonce>                                     a block or the index of a single broker's disk image
  *   probes/<nonce>                                     a temporary object, written at broker startup
  *
- * Segment objects are immutable. The catalog and the manifests change only by compare-and-swap. Each version includes a
+ * The JSON objects change only by compare-and-swap, and all others are immutable. Each version includes a
  * nonce, because an ETag is the MD5 of the content, and identical content would let a stale write succeed.
  */
 import { z } from "zod";
@@ -75,7 +79,13 @@ export const CATALOG = z.lazy(() =>
       /** Null for a standalone broker. */
       replicas: count.nullable(),
       config: z.record(z.string(), z.string()),
+      owner: z.string().optional(),
+      /** Set if the topic's records are under `backups/`. */
+      hasBackup: z.literal(true).optional(),
     })),
+    /** The records of `Broker.portableMetadata`, encrypted and in base64. Absent in a catalog of version 0.2. */
+    metadata: z.string().optional(),
+    /** The committed offsets that version 0.2 saved. Emptied once `__consumer_offsets` has a backup. */
     groups: z.array(z.object({
       groupId: z.string(),
       offsets: z.array(z.object({ topicId: z.string(), partition: count, offset: count, metadata: z.string() })),
@@ -83,15 +93,68 @@ export const CATALOG = z.lazy(() =>
   })
 );
 
+export const BACKUP = z.lazy(() =>
+  z.object({
+    /** See `MANIFEST`. */
+    clusterId: z.string(),
+    epoch: count,
+    /** Set from a restore until the partition has its first leader. New replicas copy the chunks meanwhile. */
+    isRestored: z.boolean(),
+    startOffset: count,
+    /** The log is backed up below this offset. It is above the last chunk if the log ends with control batches. */
+    endOffset: count,
+    /** When the backup last reached the end of the log. */
+    savedMs: z.number(),
+    chunks: z.array(z.object({ name: z.string().regex(/^[\w-]+$/), endOffset: count, sizeBytes: count, crc: count })),
+  })
+);
+
+/** See `ownership.ts`. */
+export const OWNER = z.lazy(() =>
+  z.object({
+    clusterId: z.string(),
+    /** Identifies a single broker's disk. Empty until the first resume. */
+    holder: z.string(),
+    generation: count,
+    isCluster: z.boolean(),
+    /** The clean mark. */
+    isClosed: z.boolean(),
+    /** The index of the last disk image. It is current only while the bucket is closed. */
+    image: z.string().regex(/^[\w-]+$/).nullable(),
+    /** Every write that was acknowledged before this time is in the bucket. Null until there is such a time. */
+    savedMs: z.number().nullable(),
+    /** The owner's `BucketCipher.keyId` and `--bucket-lease`. */
+    keyId: z.string().nullable(),
+    leaseMs: count,
+    /** How long the previous owner may acknowledge writes after a takeover. */
+    displacedLeaseMs: count,
+    /** A request to close the bucket. The owner accepts it by setting `closesWithinMs`. */
+    handover: z.object({ proof: z.string(), closesWithinMs: count.nullable() }).nullable(),
+  }).refine(({ isClosed, image }) => !isClosed || image !== null, "it is closed but has no disk image")
+);
+
+export type Backup = z.output<typeof BACKUP>;
+export type Chunk = Backup["chunks"][number];
+export type Owner = z.output<typeof OWNER>;
 export type UploadedSegment = z.output<typeof SEGMENT>;
 export type Manifest = z.output<typeof MANIFEST>;
 export type Catalog = z.output<typeof CATALOG>;
 
 export const CATALOG_KEY = "cluster.json";
+export const OWNER_KEY = "owner.json";
+export const IMAGES = "images/";
 export const MANIFEST_NAME = "manifest.json";
 
 export function folderOf(topicId: string, partition: PartitionId): string {
   return `topics/${topicId}/${partition}/`;
+}
+
+export function backupFolderOf(topicId: string, partition: PartitionId): string {
+  return `backups/${topicId}/${partition}/`;
+}
+
+export function emptyBackup(clusterId: string): Backup {
+  return { clusterId, epoch: 0, isRestored: false, startOffset: 0, endOffset: 0, savedMs: 0, chunks: [] };
 }
 
 export function newNonce(random: Random): string {

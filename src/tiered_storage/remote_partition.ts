@@ -24,6 +24,7 @@ import { omitAborted, type OmittedBytes } from "../storage/committed_reader.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import { retentionPoint } from "../storage/retention_point.ts";
 import type { Segment } from "../storage/segments/segment.ts";
+import type { UploadedLog } from "./disk_image.ts";
 import type { TieredStorage } from "./tiered_storage.ts";
 import {
   emptyManifest,
@@ -79,6 +80,15 @@ export class RemotePartition implements RemoteLog {
 
   get isLeader(): boolean {
     return !this.#isClosed && this.#local.replica.isLeader;
+  }
+
+  get replica(): LocalLog["replica"] {
+    return this.#local.replica;
+  }
+
+  /** Records below this offset are in the bucket. -1 while that is unknown. */
+  get uploadedOffset(): Offset {
+    return this.#manifest?.epoch === this.#local.replica.epoch ? this.endOffset : -1;
   }
 
   get #manifest(): Manifest | null {
@@ -244,6 +254,24 @@ export class RemotePartition implements RemoteLog {
       this.#activeSegment = { baseOffset: active.baseOffset, sinceMs: nowMs };
     }
     if (nowMs - this.#activeSegment.sinceMs >= intervalMs) this.#local.log.seal();
+  }
+
+  /** Seals the active segment if it has records below `offset`. Returns false once it has none. */
+  flush(offset: Offset): boolean {
+    const { storage, log } = this.#local;
+    const isActive = log.failure === null && (storage.segments.at(-1)?.baseOffset ?? offset) < offset;
+    if (isActive) log.seal();
+    return isActive;
+  }
+
+  /** Makes the local log recoverable without its uploaded segments. Returns null if a disk image must have all of it. */
+  async prepareImage(): Promise<UploadedLog | null> {
+    const { topicId, log, storage: { segments }, replica: { partition } } = this.#local;
+    const first = segments.findLast(({ baseOffset }) => baseOffset <= this.endOffset);
+    if (first === undefined || first === segments[0]) return null;
+    const uploaded = { directory: this.name, topicId, partition, startOffset: first.baseOffset };
+    // Recovery rebuilds the producer state from the last snapshot and the batches above it.
+    return await log.checkpointAt(first.baseOffset).then(() => uploaded, () => null);
   }
 
   scheduleRetention(): void {

@@ -19,7 +19,7 @@ const RPC_NAMES = words(`
   describeQuorum electPreferred fenceNode fetch finishMoves getOrCreateTopic hasReleased lagsMs learnMetadata listGroups
   listOffset lookUpKey ofGroup offsetFor offsetForLeaderEpoch ownPartitions ownTroubles probeUpgraded produceOnce
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
-  createSigningKey removeSigningKey
+  createSigningKey removeSigningKey reportBackup
   cancelScheduled listScheduled schedule
   acquireLeases configureQueue listDeadLetters pauseQueue purgeDeadLetters queueStatus redriveDeadLetters
   retainedOffsets updateLeases

@@ -36,6 +36,7 @@ test(
       void joinCluster(node.platform, given, { log: () => {} }).then(async (cluster) => {
         const settings = { ...given, nodeId: cluster.directory.nodeId };
         const tier = new TieredStorage(node.platform, new SimulatedObjectStore(store, node.clock), settings, () => {});
+        await tier.acquire();
         const { broker } = await Broker.open(node.platform, settings, { cluster, tier });
         await tier.start(broker);
         node.broker = broker;

@@ -28,7 +28,7 @@ const IS_NAMED = process.env["SENTINEL_INTEROP_NAMED"] === "1";
 const KIND = (process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun") as ProgramKind;
 const OUTAGE_MS = 1_000 * Number(process.env["SENTINEL_BUCKET_GONE_SECONDS"] ?? 0);
 /** Matches the checks that run when the suite is not selected by name. */
-const ALWAYS_REGEXP = /ignores|multipart|is down|tiered-storage\.md/;
+const ALWAYS_REGEXP = /ignores|multipart|is down|backup\.md/;
 const KILL_POINTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
 const ORDERS = "/v1/topics/orders";
 const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" };
@@ -359,29 +359,32 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await admin.disconnect();
   },
 
-  async "the commands of docs/tiered-storage.md work as written"({ directory, store }) {
-    const page = readFileSync(join(ROOT, "docs/tiered-storage.md"), "utf8");
-    const [port, http] = await freeClusterPorts(network, 2);
-    // Skip the first block, which sets the reader's own credentials, and substitute free ports.
-    const commands = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(1).map(([, block]) => block).join("").replaceAll(
-      "8080",
-      `${http}`,
-    ).replace(/^ +/gm, "");
-    const variables = {
-      ...store.environment,
-      SENTINEL_PORT: port,
-      SENTINEL_HTTP_PORT: http,
-      SENTINEL_BROKER: `127.0.0.1:${port}`,
-      SENTINEL_HTTP: `127.0.0.1:${http}`,
-      PATH: `${directory}:$PATH`,
-    };
-    writeFileSync(join(directory, "sentinel"), `#!/bin/sh\nexec ${shellWord(KIND)} "$@"\n`, { mode: 0o700 });
-    const exports = Object.entries(variables).map(([name, value]) => `export ${name}="${value}"\n`).join("");
-    const { code, out, errors } = await shell(`set -e; trap 'kill $!' EXIT; cd "${directory}"\n${exports}${commands}`);
-    assert.equal(code, 0, errors);
-    assert.deepEqual(out.match(/^(one|two|three)$/gm), commands.match(/(?<=^# > ).*/gm));
-  },
+  "the commands of docs/tiered-storage.md work as written": (fixture) => checkCommands(fixture, "tiered-storage", 1),
+  "the commands of docs/backup.md work as written": (fixture) => checkCommands(fixture, "backup", 0),
 };
+
+/** Runs the shell blocks of a page, except the first `skipped`, which set the reader's own credentials. */
+async function checkCommands({ directory, store }: Fixture, name: string, skipped: number): Promise<void> {
+  const page = readFileSync(join(ROOT, `docs/${name}.md`), "utf8");
+  const [port, http] = await freeClusterPorts(network, 2);
+  const commands = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(skipped).map(([, block]) => block).join("").replaceAll(
+    "8080",
+    `${http}`,
+  ).replace(/^ +/gm, "");
+  const variables = {
+    ...store.environment,
+    SENTINEL_PORT: port,
+    SENTINEL_HTTP_PORT: http,
+    SENTINEL_BROKER: `127.0.0.1:${port}`,
+    SENTINEL_HTTP: `127.0.0.1:${http}`,
+    PATH: `${directory}:$PATH`,
+  };
+  writeFileSync(join(directory, "sentinel"), `#!/bin/sh\nexec ${shellWord(KIND)} "$@"\n`, { mode: 0o700 });
+  const exports = Object.entries(variables).map(([name, value]) => `export ${name}="${value}"\n`).join("");
+  const { code, out, errors } = await shell(`set -e; trap 'kill $!' EXIT; cd "${directory}"\n${exports}${commands}`);
+  assert.equal(code, 0, errors);
+  assert.deepEqual(out.match(/^(one|two|three)$/gm), commands.match(/(?<=^# > ).*/gm));
+}
 
 /** Runs the checks concurrently, because they spend most of their time waiting. */
 async function runChecks(root: string): Promise<boolean[]> {

@@ -3,6 +3,7 @@
  * detect it. A surviving mutant indicates a gap in the tests.
  */
 
+import { BACKUP_MUTANTS } from "./backup_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
 import { SCHEDULER_MUTANTS } from "./scheduler_mutants.ts";
@@ -251,6 +252,7 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   ...DEDUP_MUTANTS,
   ...SCHEDULER_MUTANTS,
+  ...BACKUP_MUTANTS,
   ...COMPACTION_MUTANTS,
   mutant("committed offset visible before it is durable", "offset_commits", [
     GROUP,

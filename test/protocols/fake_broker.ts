@@ -481,6 +481,10 @@ export class FakeBroker implements BrokerApi {
     return [];
   }
 
+  async backupStatus() {
+    return { behindMs: 0, pendingBytes: 0, errors: [] };
+  }
+
   async describeLogDirectory(): Promise<LogDirectoryDescription> {
     return { path: "/memory", totalBytes: null, usableBytes: null };
   }

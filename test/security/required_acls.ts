@@ -128,6 +128,7 @@ export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   deleteAcls: ["alter cluster"],
   alterQuotas: ["alter_configs cluster"],
   listQuotas: ["describe_configs cluster"],
+  backupStatus: ["alter cluster"],
   clusterStatus: ["describe cluster"],
   removeNode: ["alter cluster"],
   cancelRemoval: ["alter cluster"],

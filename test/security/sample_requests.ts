@@ -199,6 +199,7 @@ export const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   alterQuotas: { changes: [{ user: "a", limits: { request_percentage: 1 } }] },
   listQuotas: {},
   clusterStatus: {},
+  backupStatus: { upload: true },
   removeNode: { node: 2 },
   cancelRemoval: { node: 2 },
   fenceNode: { node: 2 },

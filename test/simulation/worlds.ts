@@ -1,4 +1,5 @@
 /** The simulated worlds and their scenarios. */
+import { RESUME_PROBES, ResumeWorld } from "./tiered_storage/resume_world.ts";
 import { TIERED_STORAGE_PROBES, TieredStorageWorld } from "./tiered_storage/tiered_storage_world.ts";
 import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
 import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
@@ -36,6 +37,7 @@ export const WORLDS: readonly WorldKind[] = [
     scenarios: ["bucket"],
     probes: TIERED_STORAGE_PROBES,
   },
+  { about: "single brokers that share a bucket", Run: ResumeWorld, scenarios: ["resume"], probes: RESUME_PROBES },
 ];
 
 /** Returns the world that runs a scenario. Throws a plain `Error` that lists the valid scenarios if it is unknown. */

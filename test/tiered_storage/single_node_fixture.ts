@@ -11,7 +11,7 @@ import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { fetchOne, produce, valuesOf } from "../broker/broker_fixture.ts";
 import { OperatorFixture } from "../cluster/operator_fixture.ts";
 import type { TestProcess } from "../server/peers/peer_world.ts";
-import { FaultyDisk } from "../storage/faulty_disk.ts";
+import { type CrashMode, FaultyDisk } from "../storage/faulty_disk.ts";
 
 const SETTINGS = settingsWith({
   data: "/data",
@@ -22,12 +22,18 @@ const SETTINGS = settingsWith({
   bucketUploadInterval: 1,
   bucketBlockBytes: 50,
   bucketCacheBytes: 400,
+  bucketChunkBytes: 16_384,
+  bucketHandoverMs: 3_000,
 });
 
 export class SingleNodeFixture extends OperatorFixture {
   readonly store = new SimulatedStore(this.scheduler);
   readonly lines: string[] = [];
   broker!: Broker;
+  tier!: TieredStorage;
+  /** The keys that the next broker derives from its secret file. */
+  secrets: readonly Uint8Array[] = [new Uint8Array(32).fill(1)];
+  #starts = 0;
   #ordersLog!: PartitionLog;
   #process: TestProcess | null = null;
 
@@ -50,19 +56,47 @@ export class SingleNodeFixture extends OperatorFixture {
 
   /** Kills the broker and starts a new one, on the same disk or on `other`. */
   async restart(overrides: Partial<Settings> = {}, other?: FaultyDisk): Promise<void> {
-    const own = this.#process === null ? new FaultyDisk() : this.crash(this.#process);
-    const { platform, clock } = this.#process = this.process("n1", other ?? own);
+    await this.done(this.boot(overrides, other));
+  }
+
+  /** Like `restart`, without advancing time. With `overlaps`, the previous broker keeps running. */
+  async boot(overrides: Partial<Settings> = {}, other?: FaultyDisk, { overlaps = false } = {}): Promise<void> {
+    const own = this.#process === null || overlaps ? new FaultyDisk() : this.kill();
+    const { platform, clock } = this.#process = this.process(`n${this.#starts += 1}`, other ?? own);
     const settings = { ...SETTINGS, ...overrides };
     const log = (_: string, line: string): void => void this.lines.push(line);
+    const onRelinquished = (reason: string): void => {
+      log("info", reason);
+      tier!.shutDown(settings.shutdownTimeoutMs).catch((error: Error) => log("error", error.message));
+    };
+    const bucket = new SimulatedObjectStore(this.store, clock);
     const tier = settings.bucket
-      ? new TieredStorage(platform, new SimulatedObjectStore(this.store, clock), settings, log)
+      ? new TieredStorage(platform, bucket, settings, log, { keys: this.secrets, onRelinquished })
       : undefined;
     const commitPolicyOf: CommitPolicyFactory = (topic, _partition, opened) => {
       if (topic === "orders") this.#ordersLog = opened;
       return null;
     };
-    this.broker = (await this.done(Broker.open(platform, settings, { tier, commitPolicyOf }))).broker;
-    if (tier !== undefined) await this.done(tier.start(this.broker));
+    await tier?.acquire();
+    const { broker } = await Broker.open(platform, settings, { tier, commitPolicyOf });
+    [this.broker, this.tier] = [broker, tier!];
+    await tier?.start(broker);
+  }
+
+  /** Returns the disk as the next process finds it. */
+  kill(mode: CrashMode = "kill"): FaultyDisk {
+    return this.crash(this.#process!, mode);
+  }
+
+  /** Shuts down as on SIGTERM. */
+  shutDown(timeoutMs = 30_000): Promise<void> {
+    return this.done(this.tier.shutDown(timeoutMs));
+  }
+
+  /** Shuts down, and starts a broker with an empty disk. */
+  async resume(overrides: Partial<Settings> = {}): Promise<void> {
+    await this.shutDown();
+    await this.restart(overrides, new FaultyDisk());
   }
 
   write(value: string, timestamp?: number): Promise<number> {
@@ -91,10 +125,10 @@ export class SingleNodeFixture extends OperatorFixture {
   }
 
   /** Returns the fetched values, concatenated. */
-  async values(from: number | "earliest" = "earliest"): Promise<string> {
-    const fetched = await this.done(fetchOne(this.broker, "orders", 0, from));
+  async values(from: number | "earliest" = "earliest", topic = "orders"): Promise<string> {
+    const fetched = await this.done(fetchOne(this.broker, topic, 0, from));
     const text = valuesOf(fetched).join("");
-    return fetched.batches.length === 0 ? text : text + await this.values(fetched.batches.at(-1)!.endOffset);
+    return fetched.batches.length === 0 ? text : text + await this.values(fetched.batches.at(-1)!.endOffset, topic);
   }
 
   keys(suffix: string): string[] {

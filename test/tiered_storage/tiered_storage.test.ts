@@ -85,7 +85,7 @@ test("tiered storage: during an outage, produce succeeds and remote reads fail w
 test("restore recovers configs, records and committed offsets, clamping the offsets to the log end", async () => {
   const fixture = await SingleNodeFixture.with("a", "b");
   const old = fixture.broker;
-  fixture.store.outcomeOf = (operation) => operation === "put" ? NOT_SERVED : SERVED;
+  fixture.store.outcomeOf = (operation, key) => operation === "put" && key.startsWith("topics/") ? NOT_SERVED : SERVED;
   await fixture.write("lost");
   const base = { topic: "orders", partition: 0, leaderEpoch: -1, metadata: "" };
   for (const offset of [1, 3]) {
@@ -93,7 +93,7 @@ test("restore recovers configs, records and committed offsets, clamping the offs
     await fixture.done(old.routed.groups.commitOffsets(`at ${offset}`, noMember, [{ ...base, offset }]));
   }
   await fixture.pass(3_000);
-  await assert.rejects(fixture.restart({}, new FaultyDisk()), /belongs to cluster/);
+  await assert.rejects(fixture.restart({}, new FaultyDisk()), /was not cleanly closed/);
   await fixture.restart({ restore: true });
   const { broker } = fixture;
   assert.notEqual(broker.describeCluster().clusterId, old.describeCluster().clusterId);
@@ -104,10 +104,10 @@ test("restore recovers configs, records and committed offsets, clamping the offs
   }
 });
 
-test("restore denies all access to users until ACLs are created", async () => {
+test("restore without the credentials denies all access to users until ACLs are created", async () => {
   const fixture = await SingleNodeFixture.with("a");
   await fixture.pass(3_000);
-  await fixture.restart({ restore: true }, new FaultyDisk());
+  await fixture.restart({ restore: true, bucketDiscardCredentials: true }, new FaultyDisk());
   assert.deepEqual(fixture.broker.securityStore.rulesOf("CN=intern", "10.0.0.1"), []);
 });
 
@@ -170,7 +170,8 @@ deepTest("tiered storage: retention covers the remote log, and orphaned objects 
   assert.equal(await fixture.values(), "d");
   await fixture.done(fixture.broker.deleteTopic("orders"));
   await segmentsAfterGc(BUCKET_LIMITS.orphanMs);
-  assert.deepEqual(fixture.keys(""), ["cluster.json", "topics/notes.txt"]);
+  const keys = fixture.keys("").filter((key) => !key.startsWith("images/"));
+  assert.deepEqual(keys, ["cluster.json", "owner.json", "topics/notes.txt"]);
 });
 
 deepTest("tiered storage: corrupt objects are never served, and a corrupt manifest keeps its objects", async () => {
@@ -206,7 +207,7 @@ deepTest("RangeCache is bounded, reads ahead, and serves cached blocks during an
   await assert.rejects(fixture.values(0), STORAGE_ERROR);
 });
 
-deepTest("tiered storage: compacted and LSM topics are rejected with an error that names the topic", async () => {
+deepTest("tiered storage: remote.storage.enable is rejected for compacted and LSM topics", async () => {
   const fixture = await SingleNodeFixture.with();
   for (
     const [name, config] of Object.entries({
@@ -217,7 +218,6 @@ deepTest("tiered storage: compacted and LSM topics are rejected with an error th
     const created = fixture.broker.createTopic(name, { config: { ...config, "remote.storage.enable": "true" } });
     await assert.rejects(fixture.done(created), new RegExp(`${name} cannot use tiered storage`));
     await fixture.done(fixture.broker.createTopic(name, { config }));
-    await fixture.waitForLog(new RegExp(`${name} is excluded from tiered storage`));
   }
   await assert.rejects(
     fixture.alter({ "cleanup.policy": "compact" }),

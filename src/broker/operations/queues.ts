@@ -209,7 +209,7 @@ export const QUEUE_RPCS = {
 export async function retainedOffsets(node: BrokerNode, topic: string): Promise<(partition: PartitionId) => Offset> {
   const shards = node.topics.get(OFFSETS_TOPIC)?.replicas ?? [];
   const unavailable = new SentinelError("coordinator_unavailable", "A group coordinator is not available");
-  if (shards.length === 0 && node.member !== null) throw unavailable;
+  if ((shards.length === 0 && node.member !== null) || node.tier?.isRestoring === true) throw unavailable;
   const calls = [...Map.groupBy(shards, node.leaderOfReplica)].map(async ([leader, led]) => {
     if (leader === null) throw unavailable;
     const partitions = led.map(({ partition }) => partition);

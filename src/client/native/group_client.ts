@@ -3,6 +3,8 @@ import type { z } from "zod";
 import type { NodeId, Offset, PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import {
+  type BackupStatusReply,
+  backupStatusReply,
   type BalanceReply,
   balanceReply,
   type ClusterStatusReply,
@@ -166,6 +168,11 @@ export class ClusterAdmin {
 
   status(): Promise<ClusterStatusReply> {
     return this.#request("clusterStatus", {}, clusterStatusReply);
+  }
+
+  /** Returns how far the object store is behind. With `upload`, the nodes also start uploading everything. */
+  backupStatus(upload: boolean): Promise<BackupStatusReply> {
+    return this.#request("backupStatus", { upload }, backupStatusReply);
   }
 
   /**

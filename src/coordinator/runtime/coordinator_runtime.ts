@@ -117,6 +117,8 @@ export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
       known?.close();
       return new CoordinatorShard({ ...this.#options, replica });
     });
+    // A restore replaces the topic.
+    for (const shard of before.slice(this.#shards.length)) shard.close();
   }
 }
 

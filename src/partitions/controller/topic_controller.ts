@@ -51,7 +51,7 @@ export class TopicController {
   restore(
     name: string,
     options: CreateTopicOptions,
-    preserved: Pick<TopicEntry, "topicId" | "firstOffsets">,
+    preserved: Pick<TopicEntry, "topicId" | "firstOffsets" | "restoredBy" | "owner">,
   ): Promise<void> {
     const decide = (): TopicEntry => ({ ...this.#options.changes.validateCreate(name, options), ...preserved });
     return this.#withTopicLock(name, () => this.#put(decide, 0, topicRecord));

@@ -70,6 +70,13 @@ export class DedupService {
     this.#scheduleExpiry();
   }
 
+  /** Resolves when every committed id of the tiered topics is indexed. Fails with `storage_error` after `timeoutMs`. */
+  async flush(timeoutMs: number): Promise<void> {
+    const states = [...this.#topics.values()].flatMap((partitions) => [...partitions.values()]);
+    const tiered = states.filter(({ replica }) => replica.remote != null);
+    await Promise.all(tiered.map(({ index, replica }) => index.waitFor(replica.highWatermark, timeoutMs)));
+  }
+
   /** Resolves when the LSM store is no longer in use. */
   async close(): Promise<void> {
     this.#isStopped = true;

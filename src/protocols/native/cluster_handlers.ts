@@ -3,7 +3,12 @@ import type { PartitionDescription } from "../../partitions/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { PROTOCOL_VERSIONS } from "./wire/message_types.ts";
 import { type Payload, readPayload, writePayload } from "./wire/payload.ts";
-import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/cluster_messages.ts";
+import {
+  backupStatusRequest,
+  balanceRequest,
+  clusterStatusRequest,
+  removeNodeRequest,
+} from "./wire/cluster_messages.ts";
 import {
   HELLO_LIMITS,
   type HelloReplyInput,
@@ -95,6 +100,11 @@ export async function handleClusterStatus({ broker }: HandlerContext, payload: U
     removals: status.removals.map((removal) => ({ ...removal })),
     problems: problems.map((problem) => ({ ...problem })),
   };
+}
+
+export async function handleBackupStatus({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const status = await broker.backupStatus(readPayload(payload, backupStatusRequest).upload);
+  return { ...status, errors: [...status.errors] };
 }
 
 export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {

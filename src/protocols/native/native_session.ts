@@ -16,6 +16,7 @@ import type { RefCount } from "../../bytes/ref_count.ts";
 import { cborCostBytes } from "../../cbor/decode_cbor.ts";
 import { runWithinQuota } from "../../security/quotas.ts";
 import {
+  handleBackupStatus,
   handleBalance,
   handleCancelRemoval,
   handleClusterStatus,
@@ -236,6 +237,8 @@ export class NativeSession {
         return handleDescribeTopic(context, payload);
       case "clusterStatus":
         return handleClusterStatus(context, payload);
+      case "backupStatus":
+        return handleBackupStatus(context, payload);
       case "removeNode":
         return handleRemoveNode(context, payload);
       case "cancelRemoval":

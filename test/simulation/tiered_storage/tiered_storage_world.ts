@@ -3,13 +3,7 @@
  * store is slow, rejects requests, loses responses and applies requests late. At the end all disks are lost, and a new
  * cluster is restored while faults continue.
  */
-import {
-  NOT_SERVED,
-  type RequestOutcome,
-  SERVED,
-  SimulatedObjectStore,
-  SimulatedStore,
-} from "../../../adapters/simulation/object_store.ts";
+import { SimulatedObjectStore, SimulatedStore } from "../../../adapters/simulation/object_store.ts";
 import { asSentinelError } from "../../../src/base/errors.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
@@ -26,13 +20,10 @@ import { ClusterWorld } from "../cluster/cluster_world.ts";
 import { runCluster } from "../cluster/run_cluster.ts";
 import { runNemesis } from "../hosts/host_faults.ts";
 import { checkQuorumOrRemote, segmentsIn } from "./quorum_or_remote.ts";
+import { STORE_PROBES, StoreFaults } from "./store_faults.ts";
 
 export const TIERED_STORAGE_PROBES = [
-  "the store rejected a request",
-  "the store was slow",
-  "the store lost a response",
-  "the store applied a request late",
-  "the store was unavailable",
+  ...STORE_PROBES,
   "a record was only in the object store",
   "segments of two leaders overlapped",
   "a cluster was restored",
@@ -44,18 +35,18 @@ const RESTORE_FAULTS_MS = 6_000;
 export class TieredStorageWorld extends ClusterWorld {
   readonly #store = new SimulatedStore(this.scheduler);
   readonly #random = this.random.stream("bucket");
-  readonly #faultOneIn = this.#random.pick([8, 30, 100]);
+  readonly #storeFaults = new StoreFaults(this, this.#random, this.#random.pick([8, 30, 100]));
   readonly #settings = {
     bucket: "s3://simulated",
     bucketCheckMs: 200,
     bucketUploadInterval: this.#random.pick([1, 3]),
     bucketBlockBytes: this.#random.pick([500, 4_000]),
+    bucketChunkBytes: 4_000,
     bucketCacheBytes: 16_000,
     retentionCheckMs: 1_000,
     restore: false,
   };
   readonly #tiers = new WeakMap<Broker, TieredStorage>();
-  #unavailableUntilMs = 0;
   #nextRecordCheckMs = 0;
   override readonly topicConfig = {
     "storage.engine": "log",
@@ -63,7 +54,7 @@ export class TieredStorageWorld extends ClusterWorld {
   };
 
   override async run(): Promise<void> {
-    this.#store.outcomeOf = () => this.#drawOutcome();
+    this.#store.outcomeOf = () => this.#storeFaults.draw();
     await runCluster(this);
     await this.eventually("not all records are uploaded", () => this.#isUploaded());
     await this.#restore();
@@ -97,6 +88,7 @@ export class TieredStorageWorld extends ClusterWorld {
         }
       },
     );
+    await tier.acquire();
     const opened = await Broker.open(platform, settings, { ...hooks, tier });
     this.#tiers.set(opened.broker, tier);
     await tier.start(opened.broker).catch((thrown: unknown) => {
@@ -110,24 +102,6 @@ export class TieredStorageWorld extends ClusterWorld {
 
   override async closeBroker(broker: Broker): Promise<void> {
     await Promise.all([this.#tiers.get(broker)!.close(), broker.close()]);
-  }
-
-  #drawOutcome(): RequestOutcome {
-    const random = this.#random;
-    if (this.isEnding) return SERVED;
-    if (this.nowMs < this.#unavailableUntilMs) return NOT_SERVED;
-    const [soonMs, lateMs] = [random.between(1, 20), 100 + random.skewed(1_000, 15_000)];
-    if (!random.chance(1, this.#faultOneIn)) return { doneMs: soonMs, responseMs: 2 * soonMs };
-    const [fault, outcome] = random.pick(Object.entries<RequestOutcome>({
-      "rejected a request": NOT_SERVED,
-      "was unavailable": NOT_SERVED,
-      "was slow": { doneMs: random.pick([soonMs, lateMs]), responseMs: lateMs + soonMs },
-      "lost a response": { ...SERVED, isResponseLost: true },
-      "applied a request late": { doneMs: lateMs, responseMs: soonMs },
-    }));
-    if (fault === "was unavailable") this.#unavailableUntilMs = this.nowMs + lateMs;
-    this.probes.sometimes(`the store ${fault}`);
-    return outcome;
   }
 
   #isUploaded(): boolean {

@@ -34,5 +34,13 @@ export const balanceRequest = z.lazy(() =>
 );
 export const balanceReply = z.object({ moves });
 
+export const backupStatusRequest = z.lazy(() =>
+  z.object({ upload: z.boolean({ error: expected("true or false") }).default(false) })
+);
+export const backupStatusReply = z.lazy(() =>
+  z.object({ behindMs: z.int().nullable(), pendingBytes: z.int(), errors: z.array(z.string()) })
+);
+
+export type BackupStatusReply = z.output<typeof backupStatusReply>;
 export type ClusterStatusReply = z.output<typeof clusterStatusReply>;
 export type BalanceReply = z.output<typeof balanceReply>;

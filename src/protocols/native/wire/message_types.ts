@@ -52,6 +52,7 @@ export const MESSAGE_TYPES = {
   balance: 0x5342,
   cancelRemoval: 0x5343,
   fenceNode: 0x5344,
+  backupStatus: 0x5345,
 } as const;
 
 export type MessageName = keyof typeof MESSAGE_TYPES;
