@@ -29,6 +29,7 @@ import { dataScript } from "./kafka/scripts/data.ts";
 import { groupsScript } from "./kafka/scripts/groups.ts";
 import { partitionsScript } from "./kafka/scripts/partitions.ts";
 import { topicsScript } from "./kafka/scripts/topics.ts";
+import { transactionsScript } from "./kafka/scripts/transactions.ts";
 import type { Script, Step } from "./kafka/step.ts";
 
 const SCRIPTS: readonly Script[] = [
@@ -38,6 +39,7 @@ const SCRIPTS: readonly Script[] = [
   configsScript,
   partitionsScript,
   groupsScript,
+  transactionsScript,
 ];
 /** How long Kafka's broker may take to apply a change that its controller has acknowledged. */
 const PROPAGATION_MS_MAX = 3_000;

@@ -254,7 +254,7 @@ const DATA: readonly ExpectedDifference[] = [
 
 const GROUPS: readonly ExpectedDifference[] = [
   {
-    step: /^find (?:a coordinator|coordinators|a coordinator with an unknown key type)$/,
+    step: /^(?:transactions: )?find (?:a coordinator|coordinators|a coordinator with an unknown key type)$/,
     path: /ErrorMessage$/,
     ours: /^null$/,
     reason: "the error code is sufficient; Kafka's messages are NONE, empty, or about old brokers",

@@ -20,7 +20,7 @@ function openLeader() {
     ...{ topic: "t", partition: 0, epoch: 1, isLeader: true, failure: null },
     waitForCapacity: () => null,
     producer: () => null,
-    openTransaction: () => log.at(-1) === "data" ? { epoch: 0 } : null,
+    openTransaction: () => log.at(-1) === "data" ? { epoch: 0, firstOffset: 0 } : null,
     append([batch]: readonly RecordBatch[]) {
       return { first: log.push(markerOutcome(batch!) ?? "data") - 1, acknowledged: Promise.resolve() };
     },
@@ -45,7 +45,7 @@ function openLeader() {
     const { resolve, reject } = calls.shift()!;
     (result instanceof Error ? reject : resolve)(result);
   };
-  return { log, replica, calls, send, mark, respond };
+  return { log, replica, leader, verifier, calls, send, mark, respond };
 }
 
 test("TransactionVerifier does not let a repeated marker close the next transaction", async () => {
@@ -103,4 +103,14 @@ test("TransactionVerifier does not carry a verification into the next leader epo
   const unavailable = new SentinelError("not_coordinator", "The coordinator has changed");
   await Promise.all([rejects(send(), { code: "not_enough_replicas" }), respond(unavailable)]);
   deepEqual(log, []);
+});
+
+test("TransactionVerifier aborts a hanging transaction only if it begins at the given offset", async () => {
+  const { log, leader, verifier, send, respond } = openLeader();
+  await Promise.all([send(), respond(txn(1))]);
+  await verifier.abortHanging(leader, 7n, 5);
+  deepEqual(log, ["data"]);
+  await verifier.abortHanging(leader, 7n, 0);
+  await Promise.all([send(), respond(txn(2))]);
+  deepEqual(log, ["data", "abort", "data"]);
 });
