@@ -94,9 +94,9 @@ export class DiskImage {
     return this.#mutex.run(async () => {
       const known = await this.#knownFiles(previous);
       const reusable = this.#reusableBlocks();
-      const { files } = await this.#list((path) => path === JOURNAL_FILE || skipped.has(path)).catch(
-        unlessMissing({ files: [] }),
-      );
+      const listed = await this.#list((path) => path === JOURNAL_FILE || skipped.has(path)).catch(unlessMissing(null));
+      if (listed === null) return;
+      const { files } = listed;
       const large = files.filter(({ sizeBytes }) => sizeBytes >= this.#options.blockBytes);
       for (const { path, sizeBytes } of large) {
         if (this.#isFinal) return;
@@ -106,7 +106,7 @@ export class DiskImage {
         known.set(path, { sizeBytes, blocks });
       }
       const present = new Set(files.map(({ path }) => path));
-      if (present.size > 0) { for (const path of known.keys()) if (!present.has(path)) known.delete(path); }
+      for (const path of known.keys()) if (!present.has(path)) known.delete(path);
     });
   }
 

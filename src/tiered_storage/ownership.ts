@@ -50,6 +50,8 @@ type Local = z.output<typeof LOCAL>;
 export class Ownership {
   /** The disk image of the last clean close, or null. */
   image: string | null = null;
+  /** `Owner.savedMs` as last seen. */
+  savedMs: TimestampMs | null = null;
   /** Set once this broker knows that it has lost the bucket. */
   displacement: SentinelError | null = null;
   /** From here on, an interrupted startup would leave the only complete copy of the data on this disk. */
@@ -354,6 +356,7 @@ export class Ownership {
       const local = this.#local;
       if (after !== null && (local === null || after.clusterId === local.clusterId)) this.#confirmedMs = startedMs;
       this.image = after?.image ?? null;
+      this.savedMs = after?.savedMs ?? null;
       return after;
     });
   }

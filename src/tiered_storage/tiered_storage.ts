@@ -277,7 +277,9 @@ export class TieredStorage implements BucketHooks {
     }
     const nowMs = this.clock.monotonicMs();
     const lags = this.#observe(uploaders, nowMs, upload ? 0 : Infinity);
-    const oldestMs = lags.reduce((min, { uploadedMs }) => Math.min(min, uploadedMs ?? -Infinity), nowMs);
+    // A new leader does not know the age of the records that its predecessor left, but the bucket has a bound for it.
+    const boundMs = nowMs - Math.max(1, this.broker.clusterClock.nowMs() - (this.ownership.savedMs ?? -Infinity));
+    const oldestMs = lags.reduce((min, { uploadedMs }) => Math.min(min, uploadedMs ?? boundMs), nowMs);
     const saved = this.#catalog.entries.filter((entry) => isTiered(entry) || hasBackup(entry));
     return {
       partitions: uploaders.length,

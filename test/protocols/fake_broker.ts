@@ -481,7 +481,7 @@ export class FakeBroker implements BrokerApi {
     return [];
   }
 
-  async backupStatus() {
+  async backupStatus(_upload: boolean): ReturnType<BrokerApi["backupStatus"]> {
     return { behindMs: 0, pendingBytes: 0, errors: [] };
   }
 

@@ -120,8 +120,12 @@ test("restore recovers every kind of topic, security metadata, queue settings an
   await fixture.addState();
   const metadata = fixture.broker.portableMetadata();
   assert.equal(metadata.length, 6);
+  const records = [{ record: recordOf("k", ""), dedupId: "once" }];
+  const send = () => fixture.done(fixture.broker.produceIdempotent("both", null, records, { acks: "all" }));
+  await send();
   await fixture.uploadAll();
   await fixture.restore({ secretFile: "secret" });
+  assert.equal((await send()).replayed, true);
   assert.deepEqual([await fixture.contents(), fixture.broker.portableMetadata()], [ALL_A, metadata]);
   assert.equal((await fixture.lease())[0]!.leaseMs, 600_000, "the lease is dropped, and the settings are kept");
   await fixture.pass(21_000);
@@ -249,7 +253,7 @@ test("with --bucket-lease, writes are rejected during an outage and accepted aft
   await fixture.put("tree", "k", "b");
 });
 
-test("a shutdown that cannot upload fails within its timeout, and the disk still has everything", async () => {
+deepTest("a shutdown that cannot upload fails within its timeout, and the disk still has everything", async () => {
   const fixture = await BackupFixture.filled();
   fixture.store.outcomeOf = () => ({ doneMs: null, responseMs: 60_000 });
   const startedMs = fixture.store.nowMs;
@@ -263,16 +267,21 @@ test("a shutdown that cannot upload fails within its timeout, and the disk still
 test("backupStatus reports the age of the oldest write that is not uploaded, and why uploads fail", async () => {
   const fixture = await BackupFixture.filled();
   await fixture.uploadAll();
+  await fixture.pass(1_100);
   await fixture.put("table", "k", "b");
   fixture.store.outcomeOf = (operation) => operation === "put" ? NOT_SERVED : SERVED;
   await fixture.done(fixture.broker.backupStatus(true));
   await fixture.pass(4_500);
   const { behindMs, pendingBytes, errors } = await fixture.done(fixture.broker.backupStatus(false));
-  assert.ok(behindMs! >= 4_500 && behindMs! < 4_700 && pendingBytes > 0, `${behindMs} ms, ${pendingBytes} bytes`);
+  assert.ok(behindMs! >= 4_500 && behindMs! <= 5_600 && pendingBytes > 0, `${behindMs} ms, ${pendingBytes} bytes`);
   assert.match(errors[0]!, /Cannot upload table-0/);
+  // The next process has never seen the partition up to date.
+  await fixture.restart(LAZY);
+  await fixture.pass(1_000);
+  assert.ok((await fixture.done(fixture.broker.backupStatus(false))).behindMs! > 5_500);
 });
 
-test("verifyBucket writes nothing, and reports each missing or corrupt object", async () => {
+deepTest("verifyBucket writes nothing, and reports each missing or corrupt object", async () => {
   const fixture = await BackupFixture.filled();
   await fixture.shutDown();
   const { objects } = fixture.store;
@@ -289,7 +298,7 @@ test("verifyBucket writes nothing, and reports each missing or corrupt object", 
   }
 });
 
-test("restore recovers the committed offsets in a catalog of version 0.2", async () => {
+deepTest("restore recovers the committed offsets in a catalog of version 0.2", async () => {
   const fixture = await SingleNodeFixture.with("a", "b");
   fixture.kill();
   const { objects } = fixture.store;
@@ -389,8 +398,8 @@ async function checkRecovery(fixture: BackupFixture, disk: FaultyDisk, isComplet
 }
 
 for (const phase of ["shutdown", "resume"]) {
-  test(`kill -9 at each step of a ${phase} leaves a bucket that restores, and a disk that restarts`, async () => {
-    const stride = bySize(101, 13, 1);
+  deepTest(`kill -9 at each step of a ${phase} leaves a bucket that restores, and a disk that restarts`, async () => {
+    const stride = bySize(29, 29, 1);
     for (let step = stride >> 1;; step += stride) {
       const fixture = await BackupFixture.filled();
       await fixture.uploadAll();
