@@ -19,7 +19,6 @@ const ABSENT = /^absent$/;
 
 /** Kafka APIs that Sentinel does not support, by API key. */
 const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
-  28: "transactions are not implemented",
   34: "a node has only one data directory",
   38: "delegation tokens are not implemented",
   39: "delegation tokens are not implemented",
