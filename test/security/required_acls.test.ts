@@ -144,7 +144,9 @@ test("each HTTP route checks the ACLs in required_acls.ts and runs no protected 
     deepEqual([...authorizer.checked].sort(), required, route);
     // These routes fail for other reasons: the key or record does not exist, and tokens and ACLs require authentication to be
     // enabled.
-    ok(status < 300 || /\/(?:keys|scheduled\/|signing-keys|tokens|acls)/.test(route), `${route}: ${status}`);
+    const mayFail = /\/(?:keys|scheduled\/|signing-keys|tokens|acls)/.test(route);
+    // The sample transaction acknowledges a lease that does not exist, so it ends in `lease_fenced`.
+    ok(route === "POST /v1/transactions" ? status === 409 : status < 300 || mayFail, `${route}: ${status}`);
     if (deniedStatus >= 300) equal(deniedStatus, 403, route);
   }
 });

@@ -21,7 +21,7 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
   SyncGroup: ["read group"],
   DescribeGroups: ["describe group"],
   ListGroups: ["describe group"],
-  TxnOffsetCommit: ["write transactional_id", "read group", "read topic"],
+  TxnOffsetCommit: ["read group", "read topic", "write transactional_id"],
   // Clients send these three before they are authenticated.
   ApiVersions: [],
   SaslHandshake: [],
