@@ -123,6 +123,7 @@ export interface DeadLetterPage {
 
 export interface GroupRow extends Partial<QueueSummary> {
   readonly group: string;
+  readonly type: string;
   readonly state: string;
   readonly members: number;
   readonly topics: readonly string[];
@@ -139,6 +140,7 @@ export interface Group extends Partial<QueueSummary> {
     readonly memberId: string;
     readonly clientId: string;
     readonly host: string;
+    readonly type: string;
     readonly partitions: readonly { readonly topic: string; readonly partition: number }[];
     readonly advancedAt?: number;
   }[];

@@ -110,6 +110,7 @@ function ConsumerTable({ groups }: { groups: readonly GroupRow[] }) {
           render: ({ members }) => formatCount(members),
         },
         { title: "Topics", isOptional: true, render: ({ topics }) => <TopicLinks names={topics} /> },
+        { title: "Protocol", isOptional: true, sortKey: ({ type }) => type, render: ({ type }) => type },
         {
           title: "State",
           isOptional: true,
@@ -298,6 +299,7 @@ function Members({ value }: { value: GroupAndOffsets | undefined }) {
           sortKey: ({ advancedAt }) => advancedAt ?? 0,
           render: ({ advancedAt }) => formatAge(advancedAt),
         },
+        { title: "Protocol", isOptional: true, sortKey: ({ type }) => type, render: ({ type }) => type },
         { title: "Member ID", isOptional: true, render: ({ memberId }) => <code>{memberId}</code> },
       ]}
     />

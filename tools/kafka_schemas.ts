@@ -12,6 +12,7 @@ import { KAFKA_APIS } from "../src/protocols/kafka/wire/apis.ts";
 import { requestHeader, responseHeader } from "../src/protocols/kafka/wire/messages/headers.ts";
 import { defaultOf } from "../src/schema/defaults.ts";
 import type { Field, Fields } from "../src/schema/field.ts";
+import * as consumerGroupRecords from "../src/schema/internal/consumer_group.ts";
 import { consumerProtocolAssignment, consumerProtocolSubscription } from "../src/schema/internal/consumer_protocol.ts";
 import { groupMetadataKey, groupMetadataValue } from "../src/schema/internal/group_metadata.ts";
 import { offsetCommitKey, offsetCommitValue } from "../src/schema/internal/offset_commit.ts";
@@ -32,6 +33,7 @@ export const DECLARED_SCHEMAS: readonly AnySchema[] = [
   offsetCommitValue,
   groupMetadataKey,
   groupMetadataValue,
+  ...Object.values(consumerGroupRecords),
   producerSnapshot,
 ];
 

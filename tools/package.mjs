@@ -33,6 +33,7 @@ const LIBRARIES = [
   "hono",
   "jose",
   "preact",
+  "re2js",
   "reflect-metadata",
   "tslib",
   "tsyringe",

@@ -233,6 +233,8 @@ const SIMULATION_SEEDS = {
   "cluster": [12, 1000],
   "cluster-access": [4, 300],
   "cluster-dedup": [2, 500],
+  "single-consumers": [3, 500],
+  "cluster-consumers": [2, 500],
   "cluster-delayed": [2, 500],
   "cluster-queue": [2, 500],
   "cluster-members": [1, 500],

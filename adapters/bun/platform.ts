@@ -13,6 +13,7 @@ import { bunHttpServer } from "./http_server.ts";
 import { bunNetwork } from "./network.ts";
 import { bunRandom } from "./random.ts";
 import { processUsage } from "../node/process_usage.ts";
+import { lazyRegex } from "../node/regex.ts";
 
 /** Creates the platform for Bun. `disk` replaces the host's file system for broker data. */
 export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
@@ -26,6 +27,7 @@ export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
     files,
     httpServer: bunHttpServer,
     jwt: webJwt,
+    regex: lazyRegex,
     network: bunNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

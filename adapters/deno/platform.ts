@@ -14,6 +14,7 @@ import { denoHttpServer } from "./http_server.ts";
 import { denoNetwork } from "./network.ts";
 import { denoRandom } from "./random.ts";
 import { processUsage } from "../node/process_usage.ts";
+import { lazyRegex } from "../node/regex.ts";
 
 /** Creates the platform for Deno. `disk` replaces the host's file system for broker data. */
 export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
@@ -27,6 +28,7 @@ export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
     files,
     httpServer: denoHttpServer,
     jwt: webJwt,
+    regex: lazyRegex,
     network: denoNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

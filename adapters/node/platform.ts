@@ -14,6 +14,7 @@ import { systemRandom } from "./random.ts";
 import { webJwt } from "./jwt.ts";
 import { clusterTls } from "./cluster_certificate.ts";
 import { nodeTls } from "./tls.ts";
+import { lazyRegex } from "./regex.ts";
 
 /** Creates the platform for Node.js. `disk` replaces the host's file system for broker data. */
 export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
@@ -27,6 +28,7 @@ export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
     files,
     httpServer: createHttpServer(systemClock),
     jwt: webJwt,
+    regex: lazyRegex,
     network: nodeNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

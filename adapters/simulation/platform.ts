@@ -16,6 +16,7 @@ import type { SimulatedRandom } from "./random.ts";
 import type { ScheduledLatency } from "./disk_latency.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Volume } from "./volume.ts";
+import { simulatedRegex } from "./regex.ts";
 
 /** The simulator does not support TLS. */
 export const noTls: Tls = {
@@ -75,6 +76,7 @@ export function startProcess(parts: ProcessParts): SimulatedProcess {
     pbkdf2: simulatedPbkdf2,
     sha256: nodeSha256,
     random: parts.random,
+    regex: simulatedRegex,
     tls: noTls,
   };
   return {

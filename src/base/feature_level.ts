@@ -15,6 +15,7 @@ export const FEATURE_LEVEL_MAX = 1;
  */
 export const FEATURES = {
   addressChanges: 1,
+  consumerGroups: 1,
   deduplication: 1,
   dynamicBrokerConfigs: 1,
   journal: 1,

@@ -561,6 +561,8 @@ export const LIMITS = {
   metricsQueuesMax: 1_000,
   /** Lag series per /metrics response. A separate series counts the omitted ones. */
   metricsLagSeriesMax: 10_000,
+  /** Groups whose members and generation are reported in one scrape. */
+  metricsGroupsMax: 10_000,
   /** Node history: one sample every two seconds for an hour, a few hundred bytes each. */
   nodeHistoryStepMs: 2_000,
   nodeHistoryStepsMax: 1_800,

@@ -179,7 +179,7 @@ export const SETTINGS = z.object({
   }),
   groupMaxSize: flag(integer(1, LIMITS.groupMembersMax).default(LIMITS.groupMembersMax), {
     valueName: "N",
-    help: "Maximum number of members in a consumer group",
+    help: "Maximum number of members in a classic consumer group",
     kafka: { name: "group.max.size", default: String(INT32_MAX) },
   }),
   groupMinSessionTimeoutMs: flag(integer(1, INT32_MAX).default(LIMITS.groupSessionTimeoutMsMin), {
@@ -191,6 +191,32 @@ export const SETTINGS = z.object({
     valueName: "MS",
     help: "Maximum session timeout that a group member can request",
     kafka: { name: "group.max.session.timeout.ms", default: "1800000" },
+  }),
+  groupConsumerSessionTimeoutMs: flag(integer(1, INT32_MAX).default(45_000), {
+    valueName: "MS",
+    help: "Time without a heartbeat after which a member with group.protocol=consumer is removed",
+    kafka: { name: "group.consumer.session.timeout.ms", default: "45000" },
+  }),
+  groupConsumerHeartbeatIntervalMs: flag(integer(1, INT32_MAX).default(5_000), {
+    valueName: "MS",
+    help: "Time between the heartbeats of a member with group.protocol=consumer",
+    kafka: { name: "group.consumer.heartbeat.interval.ms", default: "5000" },
+  }),
+  groupConsumerAssignmentIntervalMs: flag(integer(0, INT32_MAX).default(1_000), {
+    valueName: "MS",
+    help: "Minimum time between two assignments of a group with group.protocol=consumer",
+    kafka: { name: "group.consumer.assignment.interval.ms", default: "1000" },
+  }),
+  groupConsumerMaxSize: flag(integer(1, LIMITS.groupMembersMax).default(LIMITS.groupMembersMax), {
+    valueName: "N",
+    help: "Maximum number of members in a group with group.protocol=consumer",
+    kafka: { name: "group.consumer.max.size", default: String(INT32_MAX) },
+  }),
+  groupConsumerMigrationPolicy: flag(choice(["upgrade", "disabled"]).default("upgrade"), {
+    valueName: "POLICY",
+    help:
+      "Whether a member with group.protocol=consumer converts a classic group that has members: upgrade or disabled",
+    kafka: { name: "group.consumer.migration.policy", default: "bidirectional" },
   }),
   offsetsRetentionMinutes: flag(integer(1, INT32_MAX).default(10_080), {
     valueName: "N",

@@ -163,7 +163,8 @@ export class BrokerNode {
     const syncMetadata = member && (() => this.controllerClient.sync());
     this.dedup = new DedupService({ ...shared, produceService, lsm: lsmStore, buffers, syncMetadata, onError });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
-    this.groups = new GroupService({ ...coordinators, random, settings, ...this.#groupAccess() });
+    const patterns = { regex: platform.regex, aclVersion: () => security.rulesVersion };
+    this.groups = new GroupService({ ...coordinators, ...patterns, random, settings, ...this.#groupAccess() });
     this.transactions = this.#createTransactionService();
     const routing = { router: { sha256: platform.sha256, partitioner }, leaderOf: this.leaderOfReplica };
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup, ...routing });

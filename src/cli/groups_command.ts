@@ -150,7 +150,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
     case "list":
       output.line("Groups:");
       for (const each of await client.groups.list()) {
-        output.line(`  ${each.group} (${each.state}${each.protocolType === "" ? "" : `, ${each.protocolType}`})`);
+        output.line(`  ${each.group} (${each.state}${protocolOf(each)})`);
       }
       return;
     case "describe":
@@ -174,11 +174,18 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
   }
 }
 
+/** Names the group protocol, and the kind of member unless it is a consumer. A group that never had members has neither. */
+function protocolOf({ type, protocolType }: { type: string; protocolType: string }): string {
+  if (protocolType === "") return "";
+  return `, ${type} protocol${protocolType === "consumer" || protocolType === type ? "" : `, ${protocolType}`}`;
+}
+
 /** Prints the offsets, lag and owner of each partition, like `kafka-consumer-groups --describe`. */
 async function describe({ output }: CommandContext, client: NativeClient, group: string): Promise<void> {
   const description = await client.groups.describe(group);
-  const { state, generation, protocol, members } = description;
-  output.line(`Group ${group} (${state}, generation ${generation}${protocol === "" ? "" : `, ${protocol}`})`);
+  const { type, state, generation, protocol, members } = description;
+  const epoch = `${type === "classic" ? "generation" : "epoch"} ${generation}`;
+  output.line(`Group ${group} (${state}${protocolOf(description)}, ${epoch}${protocol === "" ? "" : `, ${protocol}`})`);
   const rows = [[
     "TOPIC",
     "PARTITION",

@@ -212,6 +212,12 @@ async function readSettings(
   if (values.bucketTakeover && values.cluster !== undefined) {
     return await wrong("--bucket-takeover cannot be used with --cluster. Use sentinel restore for a lost cluster");
   }
+  if (values.groupConsumerHeartbeatIntervalMs >= values.groupConsumerSessionTimeoutMs) {
+    return await wrong(
+      `--group-consumer-heartbeat-interval-ms (${values.groupConsumerHeartbeatIntervalMs}) must be less than ` +
+        `--group-consumer-session-timeout-ms (${values.groupConsumerSessionTimeoutMs})`,
+    );
+  }
   return { ...values, restore };
 }
 

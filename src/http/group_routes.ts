@@ -6,7 +6,7 @@ import { decodeBase64Url, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { CommitPartition, GroupLag, GroupsApi } from "../coordinator/group/groups_api.ts";
-import { assertNoGroupError, type GroupDescription, groupError } from "../coordinator/group/types.ts";
+import { assertNoGroupError, GROUP_STATES, type GroupDescription, groupError } from "../coordinator/group/types.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
@@ -34,7 +34,8 @@ export const putGroupOffsetsBodySchema = z.lazy(() =>
   })
 );
 
-const state = z.enum(["Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"]);
+const state = z.enum(GROUP_STATES);
+const type = z.enum(["classic", "consumer", "share"]).describe("The group protocol. `consumer` is that of KIP-848");
 const timeMs = z.number().int().describe("Unix time in milliseconds");
 
 export const groupListQuerySchema = z.lazy(() =>
@@ -47,6 +48,7 @@ export const groupListSchema = z.lazy(() =>
   z.object({
     groups: z.array(z.object({
       group: z.string(),
+      type,
       state,
       protocolType: z.string(),
       members: z.number().int(),
@@ -61,8 +63,9 @@ export const groupListSchema = z.lazy(() =>
 export const groupSchema = z.lazy(() =>
   z.object({
     group: z.string(),
+    type,
     state,
-    generation: z.number().int(),
+    generation: z.number().int().describe("The generation of a classic group, or else the group epoch"),
     protocolType: z.string(),
     protocol: z.string(),
     leader: z.string().nullable(),
@@ -71,6 +74,7 @@ export const groupSchema = z.lazy(() =>
       instanceId: z.string().nullable(),
       clientId: z.string(),
       host: z.string(),
+      type: type.describe("The member's protocol. During a migration, a `consumer` group also has `classic` members"),
       partitions: z.array(z.object({ topic: z.string(), partition })),
       advancedAt: timeMs.optional().describe("When a committed offset of the member's partitions last changed"),
     })),
@@ -223,8 +227,9 @@ export async function listGroups(app: HttpAppContext, exchange: Exchange): Promi
   assertNoGroupError(error, "");
   const rest = after === null ? groups : groups.filter(({ groupId }) => groupId > after);
   const rows = await Promise.all(
-    rest.slice(0, limit).map(async ({ groupId, state, protocolType }): Promise<CborInput> => ({
+    rest.slice(0, limit).map(async ({ groupId, type = "classic", state, protocolType }): Promise<CborInput> => ({
       group: groupId,
+      type,
       state,
       protocolType,
       ...await summarizeGroup(app.broker.groups, groupId),
@@ -269,9 +274,9 @@ export async function respondWithGroup(app: HttpAppContext, exchange: Exchange, 
   const description = await groups.describe(group);
   if (description === null) throw groupError("unknown_group", group);
   if (typeof description === "string") throw groupError(description, group);
-  const { state, generation, protocolType, protocol, leader } = description;
+  const { type = "classic", state, generation, protocolType, protocol, leader } = description;
   const lags = await groups.lags(group);
-  const members = description.members.map(({ memberId, instanceId, clientId, clientHost, partitions }) => {
+  const members = description.members.map(({ memberId, instanceId, clientId, clientHost, partitions, consumer }) => {
     const own = lags.filter((lag) =>
       partitions.some(({ topic, partition }) => topic === lag.topic && partition === lag.partition)
     );
@@ -281,6 +286,7 @@ export async function respondWithGroup(app: HttpAppContext, exchange: Exchange, 
       clientId,
       // Kafka formats the client host with a leading slash.
       host: clientHost.replace(/^\//, ""),
+      type: consumer?.isClassic ? "classic" : type,
       partitions: partitions.map(({ topic, partition }) => ({ topic, partition })),
       ...lastAdvance(own),
     };
@@ -290,6 +296,7 @@ export async function respondWithGroup(app: HttpAppContext, exchange: Exchange, 
   const queue = status === null ? {} : encodeQueue(status);
   return respond(exchange, 200, {
     group,
+    type,
     state,
     generation,
     protocolType,

@@ -277,6 +277,13 @@ function coordinatorConfigs(
   const segmentBytes = OFFSETS_TOPIC_CONFIG["segment.bytes"]!;
   return [
     [
+      "group.consumer.assignors",
+      "list",
+      "uniform,range",
+      "uniform,range",
+      "Server-side assignors. The first is the default",
+    ],
+    [
       "offset.metadata.max.bytes",
       "int",
       metadataBytesMax,

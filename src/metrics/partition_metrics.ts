@@ -1,7 +1,7 @@
 /** Metrics whose number of series grows with the stored data: partitions, consumer groups and key indexes. */
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import type { GroupLag } from "../coordinator/group/groups_api.ts";
+import type { GroupLag, GroupSummary } from "../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../coordinator/group/lag.ts";
 import type { QueueStatus } from "../coordinator/group/lease/leases_api.ts";
 import { gauge, gauges, type Labels } from "./prometheus_format.ts";
@@ -77,6 +77,8 @@ export interface GroupLags {
   /** The number of rows omitted because of `metricsLagSeriesMax`. */
   readonly omitted: number;
   readonly queues?: readonly QueueStatus[];
+  /** The first `metricsGroupsMax` groups. */
+  readonly groups?: readonly GroupSummary[];
 }
 
 /** Reads only the first `metricsLagSeriesMax` rows, so every scrape omits the same rows and does no work for them. */
@@ -93,10 +95,32 @@ export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
   }
   const rows = await withLeaderEndOffsets(broker, own);
   const queues = await groups.queues.ownStatuses(LIMITS.metricsQueuesMax);
-  return { rows, lagsMs: await groups.lagsMs(rows), omitted, queues };
+  const summaries: GroupSummary[] = [];
+  for (const summary of groups.ownGroups()) if (summaries.push(summary) === LIMITS.metricsGroupsMax) break;
+  return { rows, lagsMs: await groups.lagsMs(rows), omitted, queues, groups: summaries };
 }
 
-export function groupFamilies({ rows, lagsMs, omitted }: GroupLags): string {
+export function groupFamilies(lags: GroupLags): string {
+  return memberFamilies(lags.groups ?? []) + lagFamilies(lags);
+}
+
+function memberFamilies(groups: readonly GroupSummary[]): string {
+  if (groups.length === 0) return "";
+  const rows = (field: "members" | "generation"): Row[] =>
+    groups.map((group) => [{ group: group.groupId, type: group.type }, group[field]]);
+  return gauges(
+    "sentinel_group_members",
+    "Members of the group, by group protocol: classic or consumer (KIP-848)",
+    rows("members"),
+  ) +
+    gauges(
+      "sentinel_group_generation",
+      "Generation or epoch of the group, which rises with every rebalance",
+      rows("generation"),
+    );
+}
+
+function lagFamilies({ rows, lagsMs, omitted }: GroupLags): string {
   if (rows.length === 0) return "";
   const labelled = rows.map((lag, at) => ({
     labels: { group: lag.groupId, topic: lag.topic, partition: lag.partition },

@@ -8,6 +8,7 @@ import type { Network } from "./network.ts";
 import type { OutboundHttp } from "./outbound_http.ts";
 import type { Pbkdf2 } from "./pbkdf2.ts";
 import type { Random } from "./random.ts";
+import type { Regex } from "./regex.ts";
 import type { Sha256 } from "./sha256.ts";
 import type { ClusterTls, Tls } from "./tls.ts";
 
@@ -41,6 +42,7 @@ export interface Platform {
   readonly outbound?: OutboundHttp;
   readonly pbkdf2: Pbkdf2;
   readonly random: Random;
+  readonly regex: Regex;
   readonly sha256: Sha256;
   /** Absent if there is no operating system process. */
   readonly processUsage?: () => ProcessUsage;

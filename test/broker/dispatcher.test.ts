@@ -29,7 +29,9 @@ const RPC_NAMES = words(`
   completeGroupTransaction executeTransaction pinLeases
   setPasswords takeLeases throttleReassignments waitForLeaders
 `).sort();
-const GROUP_METHODS = words("commitOffsets delete deleteOffsets describe fetchOffsets heartbeat join lags leave sync");
+const GROUP_METHODS = words(
+  "commitOffsets delete deleteOffsets describe describeConsumerGroup fetchOffsets heartbeat join lags leave sync",
+);
 
 test("rpcMethods serves the RPC names of earlier versions, each from one operation", () => {
   deepEqual([...rpcMethods({} as BrokerNode).keys()].sort(), RPC_NAMES);
@@ -50,9 +52,9 @@ test("the operation table has a public operation only if it filters its result o
   const unfiltered = OPERATIONS.filter(([, { acl, intercept }]) => acl === "public" && intercept === undefined);
   deepEqual(unfiltered.map(([name]) => name).sort(), [
     "groups.ownOffsetCount",
+    "isFeatureEnabled",
     "isReady",
     "refreshIfUnknown",
-    "transactions.isEnabled",
   ]);
 });
 

@@ -1,6 +1,7 @@
 /** A stub `GroupsApi` for tests that do not use groups. */
 import { joinFailure, syncFailure } from "../../src/coordinator/group/types.ts";
 import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
+import { heartbeatFailure } from "../../src/coordinator/group/consumer/types.ts";
 
 export const NO_GROUPS: GroupsApi = {
   leases: {
@@ -24,6 +25,7 @@ export const NO_GROUPS: GroupsApi = {
   heartbeat: () => Promise.resolve("coordinator_unavailable"),
   leave: (_groupId, members) =>
     Promise.resolve(members.map((member) => ({ ...member, error: "coordinator_unavailable" }))),
+  consumerHeartbeat: () => Promise.resolve(heartbeatFailure("coordinator_unavailable")),
   commitOffsets: (_groupId, _claim, partitions) =>
     Promise.resolve(partitions.map(({ topic, partition }) => ({ topic, partition, error: "coordinator_unavailable" }))),
   commitTransactionalOffsets: (_groupId, _claim, partitions) =>
@@ -32,8 +34,10 @@ export const NO_GROUPS: GroupsApi = {
   deleteOffsets: () => Promise.resolve("coordinator_unavailable"),
   list: () => Promise.resolve({ error: null, groups: [] }),
   describe: () => Promise.resolve(null),
+  describeConsumerGroup: () => Promise.resolve(null),
   delete: () => Promise.resolve("unknown_group"),
   lags: () => Promise.resolve([]),
+  ownGroups: () => [].values(),
   ownLags: () => [].values(),
   ownOffsetCount: 0,
   lagsMs: () => Promise.resolve([]),

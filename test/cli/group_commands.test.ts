@@ -43,12 +43,12 @@ test("groups lists, describes, resets and deletes groups", async () => {
   assert.equal((await run("groups", "list")).out, "Groups:\n");
   await run("produce", "-topic", "t", "-message", "m", "-count", "5", "-partition", "1");
   await run("consume", "-topic", "t", "-group", "g", "-raw", "-max-messages", "2");
-  assert.equal((await run("groups")).out, "Groups:\n  g (Empty, consumer)\n");
+  assert.equal((await run("groups")).out, "Groups:\n  g (Empty, classic protocol)\n");
   const described = await run("groups", "describe", "g");
   assert.equal(
     described.out.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/, "a time".padEnd(24)),
     [
-      "Group g (Empty, generation 2)",
+      "Group g (Empty, classic protocol, generation 2)",
       "TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  LAST-PROGRESS             CONSUMER-ID  HOST  CLIENT-ID",
       "t      1          2               5               3    a time                    -            -     -",
       "",
@@ -170,7 +170,7 @@ test("consume --group commits printed records and leaves the group when interrup
   terminal.interrupt();
   assert.equal(await code, 0, terminal.errors);
   const { out } = await run("groups", "describe", "g");
-  assert.match(out, /^Group g \(Empty, generation 2\)\n.*\nt {6}0 {10}3 {15}3 /);
+  assert.match(out, /^Group g \(Empty, classic protocol, generation 2\)\n.*\nt {6}0 {10}3 {15}3 /);
 });
 
 test("consume --group does not commit records written to a closed pipe", async () => {

@@ -13,6 +13,7 @@ import type { Volume } from "../../adapters/simulation/volume.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Network } from "../../src/platform/network.ts";
 import type { Platform } from "../../src/platform/platform.ts";
+import { simulatedRegex } from "../../adapters/simulation/regex.ts";
 
 /** How many macrotasks `settled` waits. The work awaits only microtasks, so waiting longer would not help. */
 const MACROTASKS_MAX = 50;
@@ -60,6 +61,7 @@ export function startCrashProcess(volume: Volume, options: CrashProcessOptions =
     pbkdf2: simulatedPbkdf2,
     sha256: nodeSha256,
     random: options.random ?? new SimulatedRandom(1),
+    regex: simulatedRegex,
     tls: noTls,
   };
   return {

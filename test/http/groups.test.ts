@@ -83,6 +83,7 @@ test("GET /v1/groups pages through groups by name, with members and lag", async 
   assert.ok(advancedAt > 0);
   assert.deepEqual(first, {
     group: "a",
+    type: "classic",
     state: "CompletingRebalance",
     protocolType: "consumer",
     members: 1,

@@ -5,6 +5,7 @@
 
 import { BACKUP_MUTANTS } from "./backup_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
+import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
 import { SCHEDULER_MUTANTS } from "./scheduler_mutants.ts";
 import { EDGE_MUTANTS } from "./edge_mutants.ts";
@@ -250,6 +251,7 @@ export const MUTANTS: readonly Mutant[] = [
     `if (batch.baseOffset < from) {`,
     `if (batch.baseOffset < from + 1e9) {`,
   ]),
+  ...CONSUMER_GROUP_MUTANTS,
   ...DEDUP_MUTANTS,
   ...SCHEDULER_MUTANTS,
   ...BACKUP_MUTANTS,

@@ -69,6 +69,7 @@ export class FakeBroker implements BrokerApi {
   readonly produceStages: ProduceStageLatencies = new ProduceStageLatencies();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
+  readonly isFeatureEnabled = (): boolean => true;
   readonly security = NO_SECURITY;
   readonly scheduled: BrokerApi["scheduled"] = {
     produce: () => Promise.reject(new SentinelError("unsupported_version", "The fake broker does not delay records")),
@@ -79,7 +80,6 @@ export class FakeBroker implements BrokerApi {
   readonly executeTransaction: BrokerApi["executeTransaction"] = noTransactions;
   readonly authorizeTransactions = (): void => {};
   readonly transactions: BrokerApi["transactions"] = {
-    isEnabled: false,
     findCoordinator: noTransactions,
     init: noTransactions,
     addPartitions: noTransactions,

@@ -22,6 +22,8 @@ const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
   DescribeGroups: ["describe group"],
   ListGroups: ["describe group"],
   TxnOffsetCommit: ["read group", "read topic", "write transactional_id"],
+  ConsumerGroupHeartbeat: ["describe topic", "read group"],
+  ConsumerGroupDescribe: ["describe group", "describe topic"],
   // Clients send these three before they are authenticated.
   ApiVersions: [],
   SaslHandshake: [],

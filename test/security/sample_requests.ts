@@ -30,6 +30,7 @@ import { requestFrame } from "../protocols/kafka/request_frame.ts";
 import { randomStruct } from "../schema/random_value.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import { openBroker } from "../broker/broker_fixture.ts";
+import { joinRequest } from "../coordinator/group/consumer/heartbeat_requests.ts";
 
 const platform = currentPlatform({ memory: true });
 const clock = new ManualClock();
@@ -50,7 +51,7 @@ export async function openOrders(overrides: Parameters<typeof openBroker>[0] = {
   return opened;
 }
 
-/** Restores the topic and the group after requests have changed them. */
+/** Restores the topic and the group after requests have changed them. A consumer group named `other` reads the topic. */
 export async function restoreOrders(broker: BrokerApi): Promise<void> {
   if (broker.describeTopic("orders") === null) {
     await broker.createTopic("orders", TABLE);
@@ -68,6 +69,7 @@ export async function restoreOrders(broker: BrokerApi): Promise<void> {
   if (await broker.groups.describe("orders") === null) {
     await broker.groups.commitOffsets("orders", NO_MEMBER, [COMMITTED_OFFSET]);
   }
+  await broker.groups.consumerHeartbeat("other", joinRequest("reader", { topicNames: ["orders"] }));
 }
 
 /**

@@ -16,6 +16,7 @@ import { Broker } from "../../src/broker/broker.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { DATA_PATH } from "./broker_node.ts";
 import type { World } from "./world.ts";
+import { simulatedRegex } from "../../adapters/simulation/regex.ts";
 
 export async function recoverTwice(world: World, random: SimulatedRandom): Promise<void> {
   const { volume } = world;
@@ -61,6 +62,7 @@ async function open(world: World, disk: SimulatedDisk): Promise<string> {
     pbkdf2: simulatedPbkdf2,
     sha256: nodeSha256,
     random: random.stream("recovery"),
+    regex: simulatedRegex,
     tls: noTls,
   };
   try {

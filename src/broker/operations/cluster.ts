@@ -3,6 +3,7 @@ import { CLUSTER } from "../../base/acl_rule.ts";
 import type { ClockSkew } from "../../cluster/cluster_clock.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
+import type { Feature } from "../../base/feature_level.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { METADATA_TOPIC } from "../../cluster/partition_store.ts";
 import { type JoiningNode, RpcError } from "../../cluster/peers.ts";
@@ -77,6 +78,13 @@ export const CLUSTER_OPERATIONS = {
 
   /** See `BrokerNode.isReady`. It is public because load balancers check it without credentials. */
   isReady: property({ handle: (node: BrokerNode) => node.isReady, acl: "public", route: "local" }),
+
+  /** Whether the cluster's feature level enables the feature. ApiVersions reports this before authentication. */
+  isFeatureEnabled: syncOperation({
+    handle: (node: BrokerNode, feature: Feature) => node.member?.isEnabled(feature) ?? true,
+    acl: "public",
+    route: "local",
+  }),
 
   /** See `BrokerNode.notReadyReasons`. The details require Describe on the cluster. */
   notReadyReasons: property({

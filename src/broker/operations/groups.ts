@@ -2,9 +2,17 @@
  * Operations on consumer groups. `GroupsApi` documents them. Most group operations return
  * errors as values, so they declare `denied` to report a denial in the same way.
  */
+import { asSentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
+import type { TopicViewer } from "../../coordinator/group/consumer/topic_patterns.ts";
+import {
+  type ConsumerHeartbeat,
+  type ConsumerHeartbeatResult,
+  heartbeatFailure,
+  JOIN_EPOCH,
+} from "../../coordinator/group/consumer/types.ts";
 import type {
   CommitOptions,
   CommitPartition,
@@ -29,7 +37,7 @@ import {
 import { OFFSETS_TOPIC } from "../../metadata/internal_topics.ts";
 import type { BrokerNode } from "../broker_node.ts";
 import type { Caller } from "../caller.ts";
-import { internalOperation, onGroup, operation, property, syncOperation } from "./operation.ts";
+import { firstDenial, internalOperation, onGroup, operation, property, syncOperation } from "./operation.ts";
 import { leaderPartitionStates } from "./topics.ts";
 
 export const GROUP_OPERATIONS = {
@@ -86,6 +94,21 @@ export const GROUP_OPERATIONS = {
     acl: onGroup("read"),
     denied: (error, [, members]) => members.map((member) => ({ ...member, error })),
     ...ofGroup("leave"),
+  }),
+
+  /**
+   * Also requires Describe on each topic that the request names. Only Kafka clients send it, and they find the coordinator
+   * themselves. It cannot be forwarded, because the coordinator needs the caller's permissions to resolve a pattern.
+   */
+  consumerHeartbeat: operation({
+    handle: consumerHeartbeat,
+    acl: (caller, [groupId, { topicNames }]) =>
+      caller.authorize("read", "group", groupId) ??
+        firstDenial(topicNames ?? [], (topic) => caller.authorize("describe", "topic", topic)),
+    denied: (code) => heartbeatFailure(code),
+    withOwner: ([groupId, request], owner) => [groupId, { ...request, owner }],
+    route: "local",
+    intercept: (caller, [groupId, request], next) => next([groupId, request, caller.authorizer]),
   }),
 
   /** Also requires Read on each topic. */
@@ -192,6 +215,23 @@ export const GROUP_OPERATIONS = {
     idempotent: true,
   }),
 
+  describeConsumerGroup: operation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.describeConsumerGroup(groupId),
+    acl: onGroup("describe"),
+    denied: (code) => code,
+    ...ofGroup("describeConsumerGroup"),
+    idempotent: true,
+    intercept: async (caller, args, next) => {
+      const group = await next(args);
+      if (group === null || typeof group === "string") return group;
+      const topics = group.members.flatMap(({ consumer }) =>
+        consumer ? [...consumer.assigned, ...consumer.target] : []
+      );
+      const names = [...new Set(topics.map(({ topic }) => topic))];
+      return firstDenial(names, (topic) => caller.authorize("describe", "topic", topic))?.code ?? group;
+    },
+  }),
+
   /** Deleting queue settings also requires AlterConfigs on the group. */
   delete: operation({
     handle: (node: BrokerNode, groupId: string, policy?: SettingsPolicy) => node.groups.delete(groupId, policy),
@@ -220,6 +260,16 @@ export const GROUP_OPERATIONS = {
     route: "local",
     *intercept(caller, args, next) {
       for (const lag of next(args)) if (mayDescribeLag(caller, lag)) yield lag;
+    },
+  }),
+
+  /** Omits the groups that the caller may not describe. */
+  ownGroups: syncOperation({
+    handle: (node: BrokerNode) => node.groups.ownGroups(),
+    acl: "public",
+    route: "local",
+    *intercept(caller, args, next) {
+      for (const group of next(args)) if (caller.allows("describe", "group", group.groupId)) yield group;
     },
   }),
 
@@ -259,6 +309,21 @@ export const GROUP_RPCS = {
 /** Routes an operation to the group's coordinator through the `ofGroup` RPC, under the wire name `groupMethod`. */
 function ofGroup(groupMethod: string) {
   return { route: "group_coordinator", rpcName: "ofGroup", groupMethod } as const;
+}
+
+async function consumerHeartbeat(
+  node: BrokerNode,
+  groupId: string,
+  request: ConsumerHeartbeat,
+  viewer?: TopicViewer,
+): Promise<ConsumerHeartbeatResult> {
+  try {
+    if (request.memberEpoch === JOIN_EPOCH) await node.requireFeature("consumerGroups", "use group.protocol=consumer");
+  } catch (thrown) {
+    const { code, message } = asSentinelError(thrown);
+    return heartbeatFailure(code === "invalid_request" ? "unsupported_version" : "coordinator_unavailable", message);
+  }
+  return await node.groups.consumerHeartbeat(groupId, request, viewer);
 }
 
 // -- Authorization ----------------------------------------------------------------------------------------------------

@@ -39,13 +39,6 @@ export interface AddPartitionsRequest extends TxnProducer {
 export type PartitionRejection = "forbidden_topic" | "unknown_partition" | null;
 
 export const TRANSACTION_OPERATIONS = {
-  /** False until every node of the cluster supports transactions. */
-  isEnabled: property({
-    handle: (node: BrokerNode) => node.member?.isEnabled("transactions") !== false,
-    acl: "public",
-    route: "local",
-  }),
-
   /** Creates the internal topic if necessary. Returns null if the id's partition has no leader. */
   findCoordinator: operation({
     handle: async (node: BrokerNode, id: string): Promise<NodeId | null> => {

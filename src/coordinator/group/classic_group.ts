@@ -23,6 +23,7 @@ import type {
   Now,
   OffsetToCommit,
   RequestId,
+  StoredGroup,
   SyncRequest,
 } from "./types.ts";
 
@@ -50,6 +51,10 @@ export class ClassicGroup implements Membership {
 
   get protocolType(): string {
     return this.#rebalance.protocolType ?? "";
+  }
+
+  get memberCount(): number {
+    return this.#rebalance.memberTable.size;
   }
 
   get memberBytes(): number {
@@ -91,7 +96,7 @@ export class ClassicGroup implements Membership {
   }
 
   restore(record: MembershipRecord, now: Now): void {
-    this.#rebalance.restore(record.value, now);
+    if (record.type === "group") this.#rebalance.restore(record.value, now);
   }
 
   restoreInvalid(_tombstone: MembershipRecord, now: Now): void {
@@ -160,6 +165,12 @@ export class ClassicGroup implements Membership {
       return { ...stored, subscription: isStable ? stored.subscription : NO_BYTES, partitions };
     });
     return { protocol: isStable ? protocolName ?? "" : "", leader: memberTable.leaderId, members };
+  }
+
+  /** Returns the members and their assignments, or null during a rebalance or the replacement of a static member. */
+  snapshot(now: Now): StoredGroup | null {
+    const isSettled = this.state === "Empty" || this.state === "Stable";
+    return isSettled && this.#rebalance.memberTable.awaitingJoin === 0 ? this.#rebalance.record(now).value : null;
   }
 
   beginDelete(now: Now): GroupRecord[] {

@@ -293,7 +293,7 @@ export class ClassicRequests {
 }
 
 /** Checks a member's names and metadata against the limits that bound the size of the group metadata record. */
-function isWithinLimits({ memberId, instanceId, clientId, protocolType, protocols }: JoinRequest): boolean {
+export function isWithinLimits({ memberId, instanceId, clientId, protocolType, protocols }: JoinRequest): boolean {
   const { groupNameBytesMax, groupProtocolsMax, groupMemberBytesMax } = LIMITS;
   const names = [memberId, instanceId ?? "", clientId, protocolType, ...protocols.map(({ name }) => name)];
   if (protocols.length > groupProtocolsMax || instanceId === "") return false;

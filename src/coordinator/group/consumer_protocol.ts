@@ -1,7 +1,7 @@
 /**
  * The consumer protocol: the subscriptions and assignments that members of a `consumer` group exchange through the
  * broker. The broker treats them as opaque, except to find the subscribed topics (whose offsets do not expire), to
- * describe assignments, and to serve members that use the native protocol.
+ * describe assignments, and to serve native members and the classic members of a consumer group (KIP-848).
  */
 import type { PartitionId } from "../../base/ids.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
@@ -19,12 +19,22 @@ const WRITTEN_VERSION = 0;
  * declare a later version without sending its fields.
  */
 const READ_VERSION = 0;
+/** The first version in which a subscription lists the partitions that its member owns (KIP-429). */
+const OWNED_PARTITIONS_VERSION = 1;
 
 /** Returns the topics of a subscription, or null if it is malformed. */
 export function readSubscription(metadata: Uint8Array): readonly string[] | null {
   if (!hasVersion(metadata)) return null;
   const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), READ_VERSION);
   return isSchemaError(read) ? null : read.topics;
+}
+
+/** Returns the partitions that a member kept while rejoining. There are none with the eager protocol. */
+export function readOwnedPartitions(metadata: Uint8Array): readonly TopicPartition[] {
+  if (new ByteReader(metadata).int16() < OWNED_PARTITIONS_VERSION) return [];
+  const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), OWNED_PARTITIONS_VERSION);
+  if (isSchemaError(read)) return [];
+  return read.ownedPartitions.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
 }
 
 export function writeSubscription(topics: readonly string[]): Uint8Array {
@@ -40,6 +50,13 @@ export function readAssignment(assignment: Uint8Array): readonly TopicPartition[
   return read.assignedPartitions.flatMap(({ topic, partitions }) =>
     partitions.map((partition) => ({ topic, partition }))
   );
+}
+
+/** Whether an assignment carries data from a custom assignor, such as the task assignment of Kafka Streams. */
+export function hasUserData(assignment: Uint8Array): boolean {
+  if (!hasVersion(assignment)) return false;
+  const read = consumerProtocolAssignment.decode(assignment.subarray(VERSION_BYTES), READ_VERSION);
+  return !isSchemaError(read) && read.userData !== null && read.userData.length > 0;
 }
 
 export function writeAssignment(partitions: readonly TopicPartition[]): Uint8Array {

@@ -9,6 +9,17 @@ import { LIMITS } from "../../base/limits.ts";
 import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import { emptyQueueShares, GroupLeases, type LeasesReset, type QueueShares } from "./lease/group_leases.ts";
 import { ClassicGroup } from "./classic_group.ts";
+import { ConsumerGroup } from "./consumer/consumer_group.ts";
+import { convertMembers } from "./consumer/migration.ts";
+import {
+  type ConsumerEnvironment,
+  type ConsumerHeartbeat,
+  type ConsumerHeartbeatResult,
+  heartbeatFailure,
+  isConsumerRecord,
+  JOIN_EPOCH,
+  type RegexMatches,
+} from "./consumer/types.ts";
 import { CONSUMER_PROTOCOL_TYPE, writeAssignment, writeSubscription } from "./consumer_protocol.ts";
 import {
   type CommitRequest,
@@ -32,7 +43,7 @@ import {
 } from "./types.ts";
 import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
 import { InvalidRecords } from "./invalid_records.ts";
-import type { Membership, MembershipDescription } from "./membership.ts";
+import type { GroupType, Membership, MembershipDescription, MembershipRecord } from "./membership.ts";
 import { type PendingChange, PendingOffsets, recordBytesMax } from "./pending_offsets.ts";
 
 /** Totals over all groups of one coordinator shard. */
@@ -48,6 +59,11 @@ export interface GroupOffset {
   readonly topicId: string | null;
 }
 
+const NO_TOPICS: ConsumerEnvironment = {
+  topics: { version: 0, get: () => undefined, nameOf: () => null },
+  hasCapacity: () => true,
+};
+
 export class Group {
   readonly groupId: string;
   readonly offsets: GroupOffsets;
@@ -57,20 +73,27 @@ export class Group {
   readonly invalidRecords = new InvalidRecords();
   readonly #settings: GroupSettings;
   readonly #effects = new GroupEffects();
+  readonly #environment: ConsumerEnvironment;
   #membership: Membership;
   #isDeleted = false;
 
-  constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
+  constructor(groupId: string, settings: GroupSettings, totals = emptyTotals(), environment = NO_TOPICS) {
     this.groupId = groupId;
     this.offsets = new GroupOffsets(groupId, totals);
     this.pending = new PendingOffsets(groupId);
     this.leases = new GroupLeases(groupId, settings, this.#effects, this.offsets, totals.queues);
     this.#settings = settings;
-    this.#membership = new ClassicGroup(groupId, settings, this.#effects);
+    this.#environment = environment;
+    this.#membership = this.#newClassicGroup();
   }
 
   get membership(): Membership {
     return this.#membership;
+  }
+
+  /** The membership if this is a consumer group (KIP-848), or else null. */
+  get consumerGroup(): ConsumerGroup | null {
+    return this.#membership instanceof ConsumerGroup ? this.#membership : null;
   }
 
   get state(): GroupState {
@@ -111,7 +134,7 @@ export class Group {
   restore(record: GroupRecord, now: Now): void {
     this.invalidRecords.supersede([record]);
     if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
-    else if (record.type === "group") this.#membership.restore(record, now);
+    else if (record.type === "group" || isConsumerRecord(record)) this.#restoreMembership(record, now);
     else if (record.type === "pending offsets") this.pending.restore(record);
     else this.leases.restore(record, now);
   }
@@ -123,7 +146,8 @@ export class Group {
    */
   restoreInvalid(tombstone: GroupRecord, now: Now): string {
     const group = `group ${JSON.stringify(this.groupId.slice(0, 100))}`;
-    if (tombstone.type === "group") {
+    if (tombstone.type === "group" || isConsumerRecord(tombstone)) {
+      this.#adoptTypeOf(tombstone);
       this.#membership.restoreInvalid(tombstone, now);
       return `The members of ${group} must rejoin; its committed offsets are kept`;
     }
@@ -146,7 +170,16 @@ export class Group {
     if (this.leases.hasSettings || this.leases.isHeld(now)) {
       return this.#effects.reply(requestId, joinFailure("inconsistent_group_protocol", request.memberId));
     }
+    if (this.consumerGroup?.state === "Empty" && request.memberId === "") this.#becomeClassic(now);
     this.#membership.join(request, requestId, now);
+  }
+
+  /** Handles a valid ConsumerGroupHeartbeat. A join converts a classic group. */
+  consumerHeartbeat(request: ConsumerHeartbeat, matches: RegexMatches | null, requestId: RequestId, now: Now): void {
+    const failure = request.memberEpoch === JOIN_EPOCH ? this.#becomeConsumer(now) : null;
+    const group = this.consumerGroup;
+    if (failure === null && group !== null) group.consumerHeartbeat(request, matches, requestId, now);
+    else this.#effects.reply(requestId, failure ?? heartbeatFailure("unknown_member"));
   }
 
   /**
@@ -291,8 +324,10 @@ export class Group {
   // -- Listing and describing ---------------------------------------------------------------------------------------
 
   listing(now: Now): GroupListing {
-    const { protocolType, state } = this.#membership;
-    if (!this.leases.isHeld(now)) return { groupId: this.groupId, protocolType, state };
+    const { type, protocolType, state } = this.#membership;
+    if (!this.leases.isHeld(now)) {
+      return { groupId: this.groupId, protocolType, state, ...type !== "classic" && { type } };
+    }
     return { groupId: this.groupId, protocolType: CONSUMER_PROTOCOL_TYPE, state: "Stable" };
   }
 
@@ -307,6 +342,63 @@ export class Group {
   assertInvariants(): void {
     this.#membership.assertInvariants();
     this.leases.assertInvariants();
+  }
+
+  // -- Group types --------------------------------------------------------------------------------------------------
+
+  /** Returns null if the group is a consumer group afterwards, and otherwise the response to the joining member. */
+  #becomeConsumer(now: Now): ConsumerHeartbeatResult | null {
+    const classic = this.#membership;
+    const group = `Group ${JSON.stringify(this.groupId.slice(0, 100))}`;
+    if (this.state === "Dead") return heartbeatFailure("coordinator_unavailable", `${group} is being deleted`);
+    if (this.leases.hasSettings || this.leases.isHeld(now)) {
+      return heartbeatFailure("unknown_group", `${group} is a queue of HTTP workers. Use another group.id`);
+    }
+    if (!(classic instanceof ClassicGroup)) return null;
+    const stored = classic.snapshot(now);
+    const members = classic.memberCount > 0 && this.#settings.groupConsumerMigrationPolicy === "disabled"
+      ? "group.consumer.migration.policy is disabled"
+      : stored && convertMembers(stored, this.#environment);
+    if (members === null) return heartbeatFailure("coordinator_loading", `${group} is converted after its rebalance`);
+    if (typeof members === "string") {
+      const message = `${group} is a classic group and cannot be converted online, because ${members}. Stop its ` +
+        "members first, or use group.protocol=classic";
+      return heartbeatFailure("unknown_group", message);
+    }
+    const converted = this.#membership = this.#newConsumerGroup();
+    converted.create(classic.generation, members, classic.isUnused ? [] : classic.beginDelete(now), now);
+    return null;
+  }
+
+  /** An empty group adopts the protocol of the next member. Its generations continue from the group epoch. */
+  #becomeClassic(now: Now): void {
+    const { protocolType, generation } = this.#membership;
+    const value = { protocolType, generation, protocol: null, leader: null, stateTimestampMs: now.wallMs, members: [] };
+    const record = { type: "group", group: this.groupId, value } as const;
+    this.#effects.appendOrReload([...this.#membership.beginDelete(now), record], () => {});
+    this.#restoreMembership(record, now);
+  }
+
+  /** The type of a group is that of its latest record with a value. A conversion deletes all records of the old type. */
+  #restoreMembership(record: MembershipRecord, now: Now): void {
+    if (record.value !== null) this.#adoptTypeOf(record);
+    if (typeOf(record) !== this.#membership.type) return;
+    if (record.type === "consumerGroup" && record.value === null) this.#membership = this.#newClassicGroup();
+    else this.#membership.restore(record, now);
+  }
+
+  #adoptTypeOf(record: MembershipRecord): void {
+    const type = typeOf(record);
+    if (type === this.#membership.type) return;
+    this.#membership = type === "classic" ? this.#newClassicGroup() : this.#newConsumerGroup();
+  }
+
+  #newClassicGroup(): ClassicGroup {
+    return new ClassicGroup(this.groupId, this.#settings, this.#effects);
+  }
+
+  #newConsumerGroup(): ConsumerGroup {
+    return new ConsumerGroup(this.groupId, this.#settings, this.#effects, this.#environment);
   }
 
   // -- Records ------------------------------------------------------------------------------------------------------
@@ -414,6 +506,10 @@ export class Group {
       },
     );
   }
+}
+
+function typeOf(record: MembershipRecord): GroupType {
+  return record.type === "group" ? "classic" : "consumer";
 }
 
 /**

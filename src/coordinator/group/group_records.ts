@@ -9,6 +9,8 @@ import { ByteReader } from "../../bytes/byte_reader.ts";
 import { groupMetadataKey, groupMetadataValue } from "../../schema/internal/group_metadata.ts";
 import { offsetCommitKey, offsetCommitValue } from "../../schema/internal/offset_commit.ts";
 import { isSchemaError } from "../../schema/message_schema.ts";
+import { CONSUMER_KEYS, decodeConsumerRecord, encodeConsumerRecord } from "./consumer/consumer_records.ts";
+import { isConsumerRecord } from "./consumer/types.ts";
 import { decodeLeaseRecord, encodeLeaseRecord, LEASE_KEY } from "./lease/lease_records.ts";
 import { decodeQueueRecord, encodeQueueRecord, QUEUE_KEY } from "./lease/queue_record.ts";
 import {
@@ -51,6 +53,10 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
     const key = withType(GROUP_KEY, groupMetadataKey.encode({ group }, KEY_VERSION));
     return { key, value: value === null ? null : encodeGroup(value) };
   }
+  if (isConsumerRecord(record)) {
+    const { keyType, key, value } = encodeConsumerRecord(record);
+    return { key: withType(keyType, key), value };
+  }
   if (record.type === "queue") {
     const { key, value } = encodeQueueRecord(record);
     return { key: withType(QUEUE_KEY, key), value };
@@ -68,7 +74,7 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
   return { key, value: value === null ? null : encodeOffset(value) };
 }
 
-/** Returns null for record types that classic groups do not use, such as those of Kafka's newer group protocols. */
+/** Returns null for record types that Sentinel does not use, such as Kafka's target assignments. */
 export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordError | null {
   const reader = new ByteReader(key);
   const type = reader.int16();
@@ -80,6 +86,7 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
     const stored = value === null ? null : decodeGroup(value);
     return stored !== null && "invalidReason" in stored ? stored : { type: "group", group: read.group, value: stored };
   }
+  if (CONSUMER_KEYS.includes(type)) return decodeConsumerRecord(type, body, value);
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (type === QUEUE_KEY) return decodeQueueRecord(body, value);
   if (type === PENDING_OFFSETS_KEY) return decodePendingOffsetsRecord(body, value);

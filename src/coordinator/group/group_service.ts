@@ -46,13 +46,26 @@ import type {
   GroupLag,
   GroupList,
   GroupsApi,
+  GroupSummary,
   JoinGroupRequest,
   PartitionOutcome,
 } from "./groups_api.ts";
 import { TimeLag } from "./lag.ts";
+import { validateHeartbeat } from "./consumer/heartbeats.ts";
+import { TopicPatterns, type TopicPatternsOptions, type TopicViewer } from "./consumer/topic_patterns.ts";
+import {
+  type ConsumerHeartbeat,
+  type ConsumerHeartbeatResult,
+  heartbeatFailure,
+  JOIN_EPOCH,
+  type RegexMatches,
+  type TopicCatalog,
+} from "./consumer/types.ts";
 
 export interface GroupServiceOptions
-  extends Pick<QueueOptions, "partitionClient" | "counters" | "actAs" | "leaderLagsMs"> {
+  extends
+    Pick<QueueOptions, "partitionClient" | "counters" | "actAs" | "leaderLagsMs">,
+    Pick<TopicPatternsOptions, "regex" | "aclVersion"> {
   readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
@@ -70,6 +83,8 @@ export class GroupService implements GroupsApi {
   readonly #queueOptions: QueueOptions;
   readonly #transactions: GroupTransactions;
   readonly #leaseService: LeaseService;
+  readonly #patterns: TopicPatterns;
+  readonly #catalog: TopicCatalog & { version: number };
   #topicCreation: Promise<ErrorCode | null> | null = null;
   #cancelExpiry: Cancel | null = null;
 
@@ -77,8 +92,11 @@ export class GroupService implements GroupsApi {
     this.#options = options;
     const { topics, clock, settings } = options;
     this.#timeLag = new TimeLag(topics, clock);
+    this.#patterns = new TopicPatterns(options);
+    this.#catalog = { version: 0, get: (name) => topics.get(name)?.entry, nameOf: (topicId) => topics.nameOf(topicId) };
     this.#coordinator = new GroupCoordinator({
       ...options,
+      catalog: this.#catalog,
       partitions: settings.offsetsTopicPartitions,
       isTopicDeleted: ({ topic, topicId }) =>
         topicId === null ? topics.isStandalone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
@@ -103,6 +121,8 @@ export class GroupService implements GroupsApi {
     this.#coordinator.open();
     // Offsets of a deleted topic must not apply to a new topic with the same name.
     topics.onChange.add((name) => {
+      this.#catalog.version += 1;
+      this.#patterns.onTopicChanged(name);
       if (topics.get(name) === undefined) this.#coordinator.onTopicDeleted(name);
       this.#leaseService.onTopicChanged(name);
       this.queues.onTopicChanged(name);
@@ -130,6 +150,7 @@ export class GroupService implements GroupsApi {
   async join(groupId: string, request: JoinGroupRequest): Promise<JoinResult> {
     const preparing = this.#prepareOnce(groupId);
     if (preparing !== null) await preparing;
+    if (this.#isConsumerGroup(groupId)) await this.#coordinator.confirm(groupId);
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? joinFailure(machine, request.memberId) : await machine.join(groupId, request);
   }
@@ -137,11 +158,13 @@ export class GroupService implements GroupsApi {
   async sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     const preparing = this.#prepareOnce(groupId);
     if (preparing !== null) await preparing;
+    if (this.#isConsumerGroup(groupId)) await this.#coordinator.confirm(groupId);
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? syncFailure(machine) : await machine.sync(groupId, request);
   }
 
   async heartbeat(groupId: string, identity: MemberIdentity): Promise<ErrorCode | null> {
+    if (this.#isConsumerGroup(groupId)) await this.#coordinator.confirm(groupId);
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? machine : machine.heartbeat(groupId, identity);
   }
@@ -150,6 +173,30 @@ export class GroupService implements GroupsApi {
     const machine = this.#coordinator.of(groupId);
     if (typeof machine !== "string") return machine.leave(groupId, members);
     return members.map((member) => ({ ...member, error: machine }));
+  }
+
+  async consumerHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    viewer?: TopicViewer,
+  ): Promise<ConsumerHeartbeatResult> {
+    const invalid = validateHeartbeat(request);
+    if (invalid !== null) return invalid;
+    const preparing = this.#prepareOnce(groupId);
+    if (preparing !== null) await preparing;
+    let matches: RegexMatches | null;
+    try {
+      matches = await this.#prepareHeartbeat(groupId, request, viewer ?? null);
+    } catch (thrown) {
+      const { code, message } = asSentinelError(thrown);
+      if (code === "internal") throw thrown;
+      return heartbeatFailure(code === "invalid_regular_expression" ? code : "coordinator_unavailable", message);
+    }
+    // Most heartbeats append nothing, so a deposed coordinator could otherwise return an outdated assignment.
+    await this.#coordinator.confirm(groupId);
+    const machine = this.#coordinator.of(groupId);
+    if (typeof machine === "string") return heartbeatFailure(machine);
+    return await machine.consumerHeartbeat(groupId, request, matches);
   }
 
   async commitOffsets(
@@ -262,13 +309,15 @@ export class GroupService implements GroupsApi {
   async fetchOffsets(
     groupId: string,
     partitions: readonly TopicPartition[] | null,
-    { includeNegative = false, requireStable = false }: FetchOffsetsOptions = {},
+    { includeNegative = false, requireStable = false, member }: FetchOffsetsOptions = {},
   ): Promise<FetchedOffsets> {
     await this.#coordinator.confirm(groupId);
     const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return { error: machine, offsets: [] };
     const group = machine?.get(groupId);
     if (group?.invalidRecords.isEmpty === false) return { error: "coordinator_unavailable", offsets: [] };
+    const error = member && group?.consumerGroup?.validateOffsetFetch(member.memberId, member.epoch);
+    if (error != null) return { error, offsets: [] };
     const isVisible = ({ offset }: CommittedOffset): boolean => includeNegative || offset >= 0;
     const checkStable = (fetched: FetchedOffset): FetchedOffset =>
       requireStable && group?.pending.isStable(fetched) === false
@@ -325,6 +374,10 @@ export class GroupService implements GroupsApi {
     return group === undefined || group.state === "Dead" ? null : group.describe(machine.now);
   }
 
+  describeConsumerGroup(groupId: string): Promise<ErrorCode | GroupDescription | null> {
+    return this.describe(groupId);
+  }
+
   async delete(groupId: string, settingsPolicy?: SettingsPolicy): Promise<ErrorCode | null> {
     const machine = this.#stateMachineFor(groupId);
     if (typeof machine === "string") return machine;
@@ -348,6 +401,12 @@ export class GroupService implements GroupsApi {
     for (const group of this.#coordinator.groups()) yield* this.#lagsOf(group, group.offsets.committed());
   }
 
+  *ownGroups(): IterableIterator<GroupSummary> {
+    for (const { groupId, isQueue, membership: { type, memberCount, generation } } of this.#coordinator.groups()) {
+      if (!isQueue) yield { groupId, type, members: memberCount, generation };
+    }
+  }
+
   get ownOffsetCount(): number {
     return this.#coordinator.totals.committedOffsets;
   }
@@ -365,6 +424,29 @@ export class GroupService implements GroupsApi {
   }
 
   // -- Internals ----------------------------------------------------------------------------------------------------
+
+  /** Does the asynchronous part of a heartbeat, and returns the matches of the member's pattern if it has one. */
+  async #prepareHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    viewer: TopicViewer | null,
+  ): Promise<RegexMatches | null> {
+    const { memberId, memberEpoch, topicRegex, owner = null } = request;
+    const machine = this.#coordinator.of(groupId);
+    if (typeof machine === "string" || memberEpoch < JOIN_EPOCH) return null;
+    const group = machine.get(groupId);
+    const isJoin = memberEpoch === JOIN_EPOCH;
+    // A conversion drops the assigned partitions that this node does not know, so its metadata must be current.
+    if (isJoin && group?.membership.type === "classic" && group.membership.memberCount > 0) {
+      await this.#options.topics.calls?.passBarrier();
+    }
+    const regex = topicRegex ?? (isJoin ? null : group?.consumerGroup?.regexOf(memberId));
+    return regex ? { regex, topics: await this.#patterns.resolve(regex, viewer, owner) } : null;
+  }
+
+  #isConsumerGroup(groupId: string): boolean {
+    return this.#coordinator.get(groupId)?.membership.type === "consumer";
+  }
 
   *#lagsOf({ groupId, offsets, leases }: Group, commits: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
     for (const { topic, partition, committed } of commits) {

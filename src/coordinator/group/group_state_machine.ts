@@ -13,6 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import type { Owner } from "../../base/fair_share.ts";
+import { randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { TxnOutcome, TxnRef } from "../../base/transaction.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
@@ -43,11 +44,20 @@ import {
   type SyncResult,
 } from "./types.ts";
 import { generateMemberId } from "./group_members.ts";
+import {
+  type ConsumerHeartbeat,
+  type ConsumerHeartbeatResult,
+  heartbeatFailure,
+  JOIN_EPOCH,
+  type RegexMatches,
+  type TopicCatalog,
+} from "./consumer/types.ts";
 
 export interface GroupStateMachineOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: GroupSettings;
+  readonly catalog: TopicCatalog;
   /** Whether a loaded offset belongs to a deleted topic. A crash can occur between deleting a topic and its offsets. */
   readonly isTopicDeleted: (offset: GroupOffset) => boolean;
   /** Resolves once the metadata is recent enough for `isTopicDeleted` to be reliable for these topics. */
@@ -167,6 +177,28 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     return outcomes;
   }
 
+  /**
+   * Handles a valid ConsumerGroupHeartbeat. If the group is missing, as after a restore from tiered storage, a member gets
+   * `unknown_member` and rejoins. Kafka's GROUP_ID_NOT_FOUND would be fatal to the Java client.
+   */
+  consumerHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    matches: RegexMatches | null,
+  ): Promise<ConsumerHeartbeatResult> {
+    if (this.#isStopping) return Promise.resolve(heartbeatFailure("not_coordinator"));
+    const { owner = null } = request;
+    const entry = request.memberEpoch === JOIN_EPOCH
+      ? this.#getOrCreate(groupId, owner)
+      : this.#entries.get(groupId) ?? "unknown_member";
+    if (typeof entry === "string") return Promise.resolve(heartbeatFailure(entry));
+    this.#options.shares.adopt(entry.charge, entry.group, owner);
+    const memberId = request.memberId || randomUuid((into) => this.#options.random.fill(into));
+    return this.#submit(entry, heartbeatFailure, (requestId, now) => {
+      entry.group.consumerHeartbeat({ ...request, memberId }, matches, requestId, now);
+    });
+  }
+
   /** Returns null if the group may add offsets of this weight. `owner` applies if the group has no owner yet. */
   checkOffsetCapacity(groupId: string, owner: Owner, weight: number): SentinelError | null {
     return this.#options.shares.check("offsets", this.#entries.get(groupId)?.charge.owner ?? owner, weight);
@@ -231,7 +263,8 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
     this.#loadedGroup(record.group).restore(record, this.now);
     // Nothing is charged before `onLoaded`. The tombstone of a group means that a later one may have another owner.
     const { charge } = this.#entries.get(record.group)!;
-    charge.owner = record.type === "group" && record.value === null ? null : record.chargedTo ?? charge.owner;
+    const isGroupTombstone = (record.type === "group" || record.type === "consumerGroup") && record.value === null;
+    charge.owner = isGroupTombstone ? null : record.chargedTo ?? charge.owner;
   }
 
   restoreInvalid(tombstone: GroupRecord): string {
@@ -248,6 +281,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
       for (const { committed: { topicId } } of [...group.offsets.committed(), ...pending]) {
         if (topicId !== null) yield topicId;
       }
+      yield* group.consumerGroup?.replayedTopicIds() ?? [];
     }
   }
 
@@ -290,12 +324,11 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   #createEntry(groupId: string): Entry {
-    return {
-      group: new Group(groupId, this.#options.settings, this.totals),
-      charge: emptyCharge(),
-      timer: null,
-      timerMs: Infinity,
-    };
+    const { settings, shares, catalog: topics } = this.#options;
+    const charge = emptyCharge();
+    const hasCapacity = (bytes: number): boolean => shares.check("memberBytes", charge.owner, bytes) === null;
+    const group = new Group(groupId, settings, this.totals, { topics, hasCapacity });
+    return { group, charge, timer: null, timerMs: Infinity };
   }
 
   /** Stored groups are loaded even if they exceed the limit on groups. */

@@ -4,6 +4,8 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Epoch, NodeId, Offset, TimestampMs } from "../../base/ids.ts";
+import type { TopicViewer } from "./consumer/topic_patterns.ts";
+import type { ConsumerHeartbeat, ConsumerHeartbeatResult } from "./consumer/types.ts";
 import type { TxnClaim } from "./group_transactions.ts";
 import type { LeasesApi, QueuesApi } from "./lease/leases_api.ts";
 import type {
@@ -20,6 +22,7 @@ import type {
   SyncResult,
   TopicPartition,
 } from "./types.ts";
+import type { GroupType } from "./membership.ts";
 
 /** A JoinGroup request as the client sends it. The coordinator generates new member ids. */
 export type JoinGroupRequest = Omit<JoinRequest, "newMemberId">;
@@ -67,6 +70,14 @@ export interface GroupLag extends TopicPartition {
   readonly advancedMs: TimestampMs;
 }
 
+export interface GroupSummary {
+  readonly groupId: string;
+  readonly type: GroupType;
+  readonly members: number;
+  /** The classic generation or the group epoch. */
+  readonly generation: number;
+}
+
 export interface GroupList {
   readonly error: ErrorCode | null;
   readonly groups: readonly GroupListing[];
@@ -77,6 +88,8 @@ export interface FetchOffsetsOptions {
   readonly includeNegative?: boolean;
   /** Returns `unstable_offset_commit` for each partition whose offset a transaction may still change (KIP-447). */
   readonly requireStable?: boolean;
+  /** A member of a consumer group (KIP-848) gets the offsets only if this is its current epoch. */
+  readonly member?: { readonly memberId: string; readonly epoch: number };
 }
 
 export interface GroupsApi {
@@ -100,6 +113,16 @@ export interface GroupsApi {
   sync(groupId: string, request: SyncRequest): Promise<SyncResult>;
   heartbeat(groupId: string, identity: MemberIdentity): Promise<ErrorCode | null>;
   leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]>;
+
+  /**
+   * Joins, stays in or leaves a consumer group (KIP-848), and resolves once the result is durable. `viewer` is set by the
+   * dispatcher, and limits a regex subscription to the topics that the caller may describe.
+   */
+  consumerHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    viewer?: TopicViewer,
+  ): Promise<ConsumerHeartbeatResult>;
 
   /**
    * Resolves once the offsets are durable, with results in request order. Returns `unknown_group` if a member commits
@@ -132,12 +155,16 @@ export interface GroupsApi {
   list(): Promise<GroupList>;
   /** Returns null if the group does not exist. */
   describe(groupId: string): Promise<ErrorCode | GroupDescription | null>;
+  /** Like `describe`, but returns `forbidden_topic` unless the caller may describe every topic of a consumer group. */
+  describeConsumerGroup(groupId: string): Promise<ErrorCode | GroupDescription | null>;
   delete(groupId: string, settingsPolicy?: SettingsPolicy): Promise<ErrorCode | null>;
 
   /** The lag on every existing partition for which the group has a committed offset. */
   lags(groupId: string): Promise<readonly GroupLag[]>;
   /** Like `lags`, for all groups that this node coordinates, in creation order. */
   ownLags(): IterableIterator<GroupLag>;
+  /** The groups that this node coordinates, except queues. */
+  ownGroups(): IterableIterator<GroupSummary>;
   /** The number of committed offsets in the groups that this node coordinates. Not filtered by ACLs. */
   readonly ownOffsetCount: number;
   /**

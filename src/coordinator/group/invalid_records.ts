@@ -1,3 +1,4 @@
+import { isConsumerRecord } from "./consumer/types.ts";
 import type { GroupRecord } from "./types.ts";
 
 /** Tracks the keys of one group whose latest stored record cannot be decoded. */
@@ -25,6 +26,6 @@ export class InvalidRecords {
 
 function keyOf(record: GroupRecord): string {
   if (record.type === "pending offsets") return JSON.stringify([record.type, record.transactionalId]);
-  if (record.type === "group" || record.type === "queue") return record.type;
+  if (record.type === "group" || record.type === "queue" || isConsumerRecord(record)) return record.type;
   return JSON.stringify([record.type, record.topic, record.partition, record.type === "lease" ? record.generation : 0]);
 }

@@ -14,12 +14,13 @@ import type {
   RequestId,
   SyncRequest,
 } from "./types.ts";
+import type { ConsumerRecord } from "./consumer/types.ts";
 
 /** Kafka's group types: JoinGroup and SyncGroup, KIP-848, and KIP-932. */
 export type GroupType = "classic" | "consumer" | "share";
 
 /** The records that a `Membership` writes and restores. */
-export type MembershipRecord = Extract<GroupRecord, { type: "group" }>;
+export type MembershipRecord = Extract<GroupRecord, { type: "group" }> | ConsumerRecord;
 
 export type MembershipDescription = Pick<GroupDescription, "protocol" | "leader" | "members">;
 
@@ -35,6 +36,7 @@ export interface Membership {
   readonly generation: number;
   /** "" if no member has ever joined. */
   readonly protocolType: string;
+  readonly memberCount: number;
   /** The memory of the members, including their assignments. */
   readonly memberBytes: number;
   readonly assignmentBytes: number;

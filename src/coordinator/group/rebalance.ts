@@ -248,7 +248,7 @@ export class GroupRebalance {
   }
 
   /** Builds the group metadata record, with the assignments in `assigned` or else the current ones. */
-  record(now: Now, assigned?: ReadonlyMap<string, Uint8Array>): GroupRecord {
+  record(now: Now, assigned?: ReadonlyMap<string, Uint8Array>): GroupRecord & { type: "group" } {
     const members = [...this.memberTable.members.values()].map((member) =>
       storedMember(
         member,

@@ -2,14 +2,28 @@ import { assert } from "../../base/assert.ts";
 import { type ErrorCode, ERRORS, SentinelError } from "../../base/errors.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
+import type { ConsumerHeartbeatResult, ConsumerMemberDescription, ConsumerRecord } from "./consumer/types.ts";
 import { NO_BYTES } from "./group_members.ts";
 import type { LeaseDescription, LeaseRecord, QueueRecord } from "./lease/types.ts";
+import type { GroupType } from "./membership.ts";
 import type { PendingOffsetsRecord } from "./pending_offsets.ts";
 
 /** Requests, results and effects of the classic consumer group state machine. */
 
-/** Kafka's group states (ClassicGroupState.java). The names must match, because clients and tools print them. */
-export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable" | "Dead";
+/**
+ * Kafka's group states. The names must match, because clients and tools print them. A classic group rebalances in
+ * PreparingRebalance and CompletingRebalance, and a consumer group (KIP-848) in Assigning and Reconciling.
+ */
+export const GROUP_STATES = [
+  "Empty",
+  "PreparingRebalance",
+  "CompletingRebalance",
+  "Assigning",
+  "Reconciling",
+  "Stable",
+  "Dead",
+] as const;
+export type GroupState = typeof GROUP_STATES[number];
 
 /** The current time. Durations use the monotonic clock, and stored timestamps use the wall clock. */
 export interface Now {
@@ -29,6 +43,11 @@ export type GroupSettings = Pick<
   | "groupMinSessionTimeoutMs"
   | "groupMaxSessionTimeoutMs"
   | "groupMaxSize"
+  | "groupConsumerSessionTimeoutMs"
+  | "groupConsumerHeartbeatIntervalMs"
+  | "groupConsumerAssignmentIntervalMs"
+  | "groupConsumerMaxSize"
+  | "groupConsumerMigrationPolicy"
   | "offsetsRetentionMinutes"
 >;
 
@@ -145,7 +164,7 @@ export interface DoneResult {
   readonly error: ErrorCode | null;
 }
 
-export type GroupResult = JoinResult | SyncResult | DoneResult;
+export type GroupResult = JoinResult | SyncResult | DoneResult | ConsumerHeartbeatResult;
 
 /** The group metadata record, written for each assignment and when the group becomes empty. */
 export interface StoredGroup {
@@ -179,6 +198,7 @@ export type GroupRecord =
     readonly value: CommittedOffset | null;
   }
   | PendingOffsetsRecord
+  | ConsumerRecord
   | LeaseRecord
   | QueueRecord;
 
@@ -202,6 +222,8 @@ export type GroupEffect =
 
 export interface GroupListing {
   readonly groupId: string;
+  /** Absent for a classic group, which is the only type that older nodes know. */
+  readonly type?: Exclude<GroupType, "classic">;
   readonly protocolType: string;
   readonly state: GroupState;
 }
@@ -209,14 +231,14 @@ export interface GroupListing {
 export interface MemberDescription extends StoredMember {
   /** The assigned partitions if the group uses the consumer protocol; otherwise empty. */
   readonly partitions: readonly TopicPartition[];
+  /** Set in a consumer group (KIP-848). */
+  readonly consumer?: ConsumerMemberDescription;
 }
 
-export interface GroupDescription {
-  readonly groupId: string;
-  readonly state: GroupState;
+export interface GroupDescription extends GroupListing {
+  /** The classic generation or the group epoch. */
   readonly generation: number;
-  readonly protocolType: string;
-  /** Empty unless the group is Stable. */
+  /** The assignor. For a classic group, it is empty unless the group is Stable. */
   readonly protocol: string;
   readonly leader: string | null;
   readonly members: readonly MemberDescription[];

@@ -3,6 +3,8 @@ import type { KafkaHandler } from "./handler.ts";
 import { createAclsHandler, deleteAclsHandler, describeAclsHandler } from "./handlers/acls.ts";
 import { alterConfigsHandler } from "./handlers/alter_configs.ts";
 import { apiVersionsHandler } from "./handlers/api_versions.ts";
+import { consumerGroupDescribeHandler } from "./handlers/consumer_group_describe.ts";
+import { consumerGroupHeartbeatHandler } from "./handlers/consumer_group_heartbeat.ts";
 import { createPartitionsHandler } from "./handlers/create_partitions.ts";
 import { createTopicsHandler } from "./handlers/create_topics.ts";
 import { deleteGroupsHandler } from "./handlers/delete_groups.ts";
@@ -57,6 +59,8 @@ export const KAFKA_HANDLERS: readonly KafkaHandler[] = [
   alterPartitionReassignmentsHandler,
   alterUserScramCredentialsHandler,
   apiVersionsHandler,
+  consumerGroupDescribeHandler,
+  consumerGroupHeartbeatHandler,
   createAclsHandler,
   createPartitionsHandler,
   createTopicsHandler,

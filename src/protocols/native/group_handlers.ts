@@ -132,7 +132,12 @@ export async function handleListGroups(context: HandlerContext, payload: Uint8Ar
   const { error, groups } = await context.broker.groups.list();
   if (error !== null) throw new SentinelError(error, "Cannot list groups: the group coordinator is not ready");
   return {
-    groups: groups.map(({ groupId, state, protocolType }) => ({ group: groupId, state, protocolType })),
+    groups: groups.map(({ groupId, type = "classic", state, protocolType }) => ({
+      group: groupId,
+      type,
+      state,
+      protocolType,
+    })),
   } satisfies ListGroupsReply;
 }
 
@@ -142,9 +147,10 @@ export async function handleDescribeGroup(context: HandlerContext, payload: Uint
   const description = await context.broker.groups.describe(group);
   if (description === null) throw groupError("unknown_group", group);
   if (typeof description === "string") throw groupError(description, group);
-  const { state, generation, protocolType, protocol, leader, members, leases } = description;
+  const { type = "classic", state, generation, protocolType, protocol, leader, members, leases } = description;
   return {
     group,
+    type,
     state,
     generation,
     protocolType,

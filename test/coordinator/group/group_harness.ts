@@ -1,6 +1,7 @@
 /** Drives one `Group` with named members for scripts and randomized tests, and formats its results as text. */
 import assert from "node:assert/strict";
 import type { ErrorCode } from "../../../src/base/errors.ts";
+import { settingsWith } from "../../../src/base/settings.ts";
 import {
   readAssignment,
   readSubscription,
@@ -20,6 +21,7 @@ import type {
 } from "../../../src/coordinator/group/types.ts";
 
 export const GROUP_SETTINGS: GroupSettings = {
+  ...settingsWith({}),
   groupInitialRebalanceDelayMs: 3_000,
   groupMinSessionTimeoutMs: 6_000,
   groupMaxSessionTimeoutMs: 1_800_000,
@@ -173,6 +175,7 @@ export function formatRecord(record: GroupRecord): string {
       record.value === null ? "not leased" : `leased to ${record.value.next}`
     }`;
   }
+  if (record.type !== "group") return record.type;
   if (record.value === null) return "group deleted";
   const { generation, protocol, leader, members } = record.value;
   const listed = members.map(({ memberId, assignment }) => `${memberId} ${formatAssignment(assignment)}`);
@@ -192,6 +195,7 @@ export function formatResult(result: GroupResult): string {
       : result.error;
   }
   if (result.kind === "done") return "done";
+  if (result.kind === "consumerHeartbeat") return `epoch ${result.memberEpoch}`;
   if (result.kind === "sync") return formatAssignment(result.assignment);
   const { generation, protocolName, leader, memberId, members, skipAssignment } = result;
   const listed = members.map((member) =>

@@ -26,8 +26,6 @@ const UNSUPPORTED_APIS: Readonly<Record<number, string>> = {
   41: "delegation tokens are not implemented",
   57: "feature levels cannot be changed",
   64: "UnregisterBroker is not implemented",
-  68: "the consumer group protocol of KIP-848 is not implemented",
-  69: "the consumer group protocol of KIP-848 is not implemented",
   76: "share groups are not implemented",
   77: "share groups are not implemented",
   78: "share groups are not implemented",
@@ -93,7 +91,11 @@ const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: st
   ["Kafka's replica fetcher configs do not apply", "replica.", "replication.", "num.replica.", "alter.log.dirs."],
   ["quotas always use Kafka's default measurement window", "quota.", "client.quota."],
   ["share groups and streams groups are not implemented", "share.", "group.share.", "group.streams."],
-  ["only classic groups are implemented, on a single thread", "group.consumer.", "group.coordinator."],
+  [
+    "groups run on a single thread, and have no per-group configs or periodic regex refresh",
+    "group.consumer.",
+    "group.coordinator.",
+  ],
   ["transactions have only three settings, and are always verified", "transaction.", "add.partitions.to.txn."],
   ["metrics are exposed over HTTP", "telemetry.", "metric.", "metrics.", "kafka.metrics.", "auto.include.jmx."],
   ["Java plug-ins are not supported", "create.topic.policy.", "alter.config.policy.", "config.providers$"],
@@ -123,8 +125,9 @@ function unlisted([reason, ...names]: readonly [string, ...string[]]): ExpectedD
 }
 
 /** Configs for which Sentinel has its own values, in `base/limits.ts` and `coordinator/group/types.ts`. */
-const DIFFERENT_VALUES = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|offsets\\.topic\\.num\\.partitions" +
-  "|transaction\\.state\\.log\\.num\\.partitions";
+const DIFFERENT_VALUES =
+  "max\\.connections|fetch\\.max\\.bytes|group\\.(?:consumer\\.)?max\\.size|group\\.consumer\\.migration\\.policy|" +
+  "offsets\\.topic\\.num\\.partitions|transaction\\.state\\.log\\.num\\.partitions";
 
 const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),

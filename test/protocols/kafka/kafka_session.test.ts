@@ -110,10 +110,12 @@ test("KafkaSession writes tagged fields in flexible response headers, except for
   held.respond("g", { errorCode: KAFKA_ERRORS.REBALANCE_IN_PROGRESS });
   deepEqual(concatBytes((await reply)!), hex("0000000c 00000007 00 00000000 001b 00"));
   const versions = await session.handle(hex("0012 0003 00000008 ffff 00  02 61 02 31 00"));
-  deepEqual(
-    concatBytes(versions!),
-    hex("0000001a 00000008 0000 03 000c 0000 0004 00 0012 0000 0004 00 00000000 00"),
-  );
+  // The length is omitted, and so are the tagged fields of the body, which list the features.
+  const start = hex("00000008 0000 03 000c 0000 0004 00 0012 0000 0004 00 00000000");
+  deepEqual(concatBytes(versions!).slice(4, 4 + start.length), start);
+  const body = apiVersionsResponse.decode(concatBytes(versions!).subarray(8), 3);
+  ok(!isSchemaError(body));
+  equal(body.finalizedFeatures.find(({ name }) => name === "group.version")?.maxVersionLevel, 1);
 });
 
 test("ApiVersions returns UNSUPPORTED_VERSION as v0 for a newer version, and INVALID_REQUEST for a bad name", async () => {

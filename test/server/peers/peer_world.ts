@@ -19,6 +19,7 @@ import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstra
 import { type CrashMode, FaultyDisk } from "../../storage/faulty_disk.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { RecordingPeer } from "./recording_peer.ts";
+import { simulatedRegex } from "../../../adapters/simulation/regex.ts";
 
 export const addressesOf = (list: string): Address[] => list.split(",").map((each) => parseAddress(each)!);
 
@@ -74,6 +75,7 @@ export class PeerWorld {
       pbkdf2: simulatedPbkdf2,
       sha256: nodeSha256,
       random,
+      regex: simulatedRegex,
       tls: noTls,
     };
     return { name, gate, host, clock, disk, platform };

@@ -1,6 +1,7 @@
 import { CORRUPTION_PROBES } from "../hosts/corruption.ts";
 import { HOST_PROBES } from "../hosts/host_faults.ts";
 import { GRAY_FAULTS } from "./cluster_faults.ts";
+import { POWER_AFTER_RESPONSE } from "./consumers/consumer_member.ts";
 import { MEMBERSHIP_CHANGES, UPGRADE } from "./operator.ts";
 
 /** Probes that must fire at least once in a batch of cluster runs. See `probes.ts`. */
@@ -22,6 +23,12 @@ export const CLUSTER_PROBES = [
   "a group offset was committed",
   "a group offset was fetched from another coordinator",
   "a group member committed",
+  "a consumer revoked partitions",
+  "a consumer was removed",
+  "an instance id was in use",
+  "a commit with an old epoch was accepted",
+  "a classic member joined a consumer group",
+  POWER_AFTER_RESPONSE,
   "a request with an idempotency key succeeded",
   "a duplicate was acknowledged",
   "a request had an outdated partition count",

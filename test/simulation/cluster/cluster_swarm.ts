@@ -36,11 +36,23 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly hasDelayedRecords?: boolean;
   /** Whether workers and a push endpoint process jobs. See `queue/queue_scenario.ts`. */
   readonly hasQueues?: boolean;
+  /** Whether classic and KIP-848 members share groups. See `consumers/consumer_scenario.ts`. */
+  readonly hasConsumers?: boolean;
   /** What the operator does while faults are active. See `operator.ts`. */
   readonly operations: readonly string[];
   /** Whether the run ends with a failure that never heals. See `permanent_failure.ts`. */
   readonly hasPermanentFailure: boolean;
 }
+
+const CONSUMERS: Partial<ClusterConfiguration> = {
+  hasConsumers: true,
+  clients: 0,
+  topics: 0,
+  groups: 0,
+  groupMembers: 0,
+  deleteOneIn: 0,
+  durationMs: 12_000,
+};
 
 /** The settings that each named scenario overrides. `cluster` overrides none. */
 export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfiguration>>> = {
@@ -96,6 +108,8 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
     durationMs: 15_000,
     hasPermanentFailure: false,
   },
+  "cluster-consumers": CONSUMERS,
+  "single-consumers": { ...CONSUMERS, nodes: 1 },
   "cluster-calm": { faults: [] },
   "cluster-power": {
     faults: ["power", "cluster power loss", "cluster power loss"],

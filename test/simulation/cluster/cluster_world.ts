@@ -17,6 +17,7 @@ import { HonestStatus } from "./checkers/honest_status.ts";
 import { ReadyReplacements } from "./checkers/ready_replacements.ts";
 import { VoterTolerance } from "./checkers/voter_tolerance.ts";
 import { FULL_QUEUE, WRONG_CLOCK } from "./cluster_faults.ts";
+import { CONSUMER_SETTINGS } from "./consumers/consumer_scenario.ts";
 import { GroundTruth } from "./ground_truth.ts";
 import { MEMBERSHIP_CHANGES } from "./operator.ts";
 import { NodeHost } from "./node_host.ts";
@@ -123,6 +124,7 @@ export class ClusterWorld extends HostsRun {
       replaceNodeAfterMs: this.random.stream("replacement").pick([1_000, 5_000]),
       ...this.hasFault(WRONG_CLOCK) && { retentionCheckMs: 500 },
       ...this.configuration.hasQueues && { retentionCheckMs: 500, pushAllow: PUSH_ALLOW },
+      ...this.configuration.hasConsumers && CONSUMER_SETTINGS,
     };
   }
 

@@ -5,6 +5,7 @@ import { ClusterActor } from "./cluster_actor.ts";
 import { finishCluster } from "./cluster_final_checks.ts";
 import { CLUSTER_CORRUPTION, CLUSTER_FAULTS, GRAY_FAULTS } from "./cluster_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import { ConsumerScenario } from "./consumers/consumer_scenario.ts";
 import { DedupCallers } from "./dedup_callers.ts";
 import { GroupCommitter } from "./group_committer.ts";
 import { GroupMembers } from "./group_members.ts";
@@ -30,7 +31,9 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   for (const actor of [...actors, ...committers, admin, operator, poller]) world.spawn(() => actor.run());
   const members = new GroupMembers(world);
   for (let at = 0; at < groupMembers; at += 1) world.spawn(() => members.run(`member${at}`));
-  if (deleteOneIn === 0) world.spawn(() => produceWithIdempotencyKeys(world, world.topics[0]!.partitions[0]!));
+  if (deleteOneIn === 0 && world.topics.length > 0) {
+    world.spawn(() => produceWithIdempotencyKeys(world, world.topics[0]!.partitions[0]!));
+  }
   if (world.configuration.hasUsers) {
     const users = new RevokedUsers(world, world.topics[0]!.partitions[0]!);
     world.spawn(() => users.administer());
@@ -49,7 +52,11 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   }
   const queues = world.configuration.hasQueues ? new QueueScenario(world) : null;
   if (queues !== null) world.spawn(() => queues.run());
+  const consumers = world.configuration.hasConsumers ? new ConsumerScenario(world) : null;
+  if (consumers !== null) world.spawn(() => consumers.run());
   await world.endActorsAfter(durationMs, () => world.heal());
+  // That scenario has no records to read back, and its replicas compact the offsets topic independently.
+  if (consumers !== null) return await consumers.finish();
   await finishCluster(world, actors, committers);
   await dedup?.finish();
   await scheduling?.finish();

@@ -1,3 +1,4 @@
+import type { Feature } from "../../../base/feature_level.ts";
 import { defineHandler } from "../handler.ts";
 import { apiVersionsApi } from "../wire/messages/api_versions.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -6,26 +7,21 @@ import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 const SOFTWARE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 /** The first version in which the request includes the client software name and version. */
 const SOFTWARE_NAME_VERSION = 3;
-/** Older clients fail on a supported feature whose minimum level is 0 (KAFKA-17492). */
-const MIN_LEVEL_0_VERSION = 4;
+/** The first version in which a supported feature may have the minimum level 0 (KAFKA-17492). */
+const MIN_LEVEL_ZERO_VERSION = 4;
 
-/** Kafka's feature flags (KIP-584). Clients use transaction version 2 (KIP-890) only if it is finalized. */
-const FEATURE_LEVELS = [{ name: "transaction.version", level: 2 }];
-const SUPPORTED_FEATURES = FEATURE_LEVELS.map(({ name, level }) => ({ name, minVersion: 0, maxVersion: level }));
-const FINALIZED = {
-  finalizedFeaturesEpoch: 1,
-  finalizedFeatures: FEATURE_LEVELS.map(({ name, level }) => ({
-    name,
-    minVersionLevel: level,
-    maxVersionLevel: level,
-  })),
-};
+/** Kafka's features (KIP-584). Each is finalized at `level` once the cluster has enabled the Sentinel `feature`. */
+const KAFKA_FEATURES: readonly { name: string; level: number; feature: Feature }[] = [
+  { name: "group.version", level: 1, feature: "consumerGroups" },
+  // Clients use transaction version 2 (KIP-890) only if it is finalized.
+  { name: "transaction.version", level: 2, feature: "transactions" },
+];
 
 /**
  * ApiVersions (API 18). Lists the APIs that this listener supports. A client may send it repeatedly on a connection.
  */
 export const apiVersionsHandler = defineHandler(apiVersionsApi, {
-  handle(request, { apiVersion, apis, connection, broker }) {
+  handle(request, { apiVersion, apis, broker, connection }) {
     const { clientSoftwareName, clientSoftwareVersion } = request;
     if (apiVersion >= SOFTWARE_NAME_VERSION) {
       if (!SOFTWARE_NAME.test(clientSoftwareName) || !SOFTWARE_NAME.test(clientSoftwareVersion)) {
@@ -34,9 +30,16 @@ export const apiVersionsHandler = defineHandler(apiVersionsApi, {
       connection.clientSoftwareName = clientSoftwareName;
       connection.clientSoftwareVersion = clientSoftwareVersion;
     }
-    if (!broker.transactions.isEnabled) return { errorCode: KAFKA_ERRORS.NONE, apiKeys: apis };
-    const supportedFeatures = apiVersion >= MIN_LEVEL_0_VERSION ? SUPPORTED_FEATURES : [];
-    return { errorCode: KAFKA_ERRORS.NONE, apiKeys: apis, supportedFeatures, ...FINALIZED };
+    const supported = apiVersion >= MIN_LEVEL_ZERO_VERSION ? KAFKA_FEATURES : [];
+    const finalized = KAFKA_FEATURES.filter(({ feature }) => broker.isFeatureEnabled(feature));
+    return {
+      errorCode: KAFKA_ERRORS.NONE,
+      apiKeys: apis,
+      supportedFeatures: supported.map(({ name, level }) => ({ name, minVersion: 0, maxVersion: level })),
+      // Features are only ever added, so their number serves as the epoch.
+      finalizedFeaturesEpoch: finalized.length,
+      finalizedFeatures: finalized.map(({ name, level }) => ({ name, minVersionLevel: level, maxVersionLevel: level })),
+    };
   },
   fail: (_request, { errorCode }) => ({ errorCode, apiKeys: [] }),
 });

@@ -10,7 +10,7 @@ const UNKNOWN_GROUP_VERSION = 6;
 
 type DescribedGroup = DescribeGroupsResponse["groups"][number];
 
-/** DescribeGroups (API 15). Returns the state and members of each group. */
+/** DescribeGroups (API 15). Returns the state and members of each classic group. Other types count as unknown. */
 export const describeGroupsHandler = defineHandler(describeGroupsApi, {
   handle: async ({ groups, includeAuthorizedOperations }, { apiVersion, broker }) => ({
     throttleTimeMs: 0,
@@ -32,12 +32,13 @@ export const describeGroupsHandler = defineHandler(describeGroupsApi, {
 
 async function describe(groupId: string, apiVersion: number, broker: BrokerApi): Promise<DescribedGroup> {
   const group = await broker.groups.describe(groupId);
-  if (group === null) {
+  if (typeof group === "string") return { ...emptyGroup(groupId, ""), errorCode: errorCodeOf(group) };
+  if (group === null || group.type !== undefined) {
     const dead = emptyGroup(groupId, "Dead");
     if (apiVersion < UNKNOWN_GROUP_VERSION) return dead;
-    return { ...dead, errorCode: errorCodeOf("unknown_group"), errorMessage: `Group ${groupId} not found.` };
+    const reason = group === null ? "not found" : "is not a classic group";
+    return { ...dead, errorCode: errorCodeOf("unknown_group"), errorMessage: `Group ${groupId} ${reason}.` };
   }
-  if (typeof group === "string") return { ...emptyGroup(groupId, ""), errorCode: errorCodeOf(group) };
   return {
     ...emptyGroup(groupId, group.state),
     protocolType: group.protocolType,

@@ -58,13 +58,17 @@ export const offsetFetchHandler = defineHandler(offsetFetchApi, {
 });
 
 async function groupResponse(
-  { groupId, topics }: GroupRequest,
-  options: FetchOffsetsOptions,
+  { groupId, topics, memberId, memberEpoch }: GroupRequest,
+  common: FetchOffsetsOptions,
   apiVersion: number,
   broker: BrokerApi,
   cost: RequestCost,
 ): Promise<GroupResponse> {
   const isById = apiVersion >= TOPIC_ID_VERSION;
+  // An admin client names no member. Some send "" instead of null.
+  const options = !memberId && memberEpoch < 0
+    ? common
+    : { ...common, member: { memberId: memberId ?? "", epoch: memberEpoch } };
   if (topics === null) {
     const fetched = await broker.groups.fetchOffsets(groupId, null, options);
     const committed = fetched.error === null ? byTopic(fetched.offsets) : [];

@@ -50,6 +50,8 @@ import { describeUserScramCredentialsApi } from "./messages/describe_user_scram_
 import { alterUserScramCredentialsApi } from "./messages/alter_user_scram_credentials.ts";
 import { saslHandshakeApi } from "./messages/sasl_handshake.ts";
 import { saslAuthenticateApi } from "./messages/sasl_authenticate.ts";
+import { consumerGroupDescribeApi } from "./messages/consumer_group_describe.ts";
+import { consumerGroupHeartbeatApi } from "./messages/consumer_group_heartbeat.ts";
 
 export const KAFKA_APIS: readonly KafkaApi[] = [
   produceApi,
@@ -93,6 +95,8 @@ export const KAFKA_APIS: readonly KafkaApi[] = [
   describeClusterApi,
   describeProducersApi,
   describeQuorumApi,
+  consumerGroupHeartbeatApi,
+  consumerGroupDescribeApi,
   listConfigResourcesApi,
   listPartitionReassignmentsApi,
   describeTopicPartitionsApi,

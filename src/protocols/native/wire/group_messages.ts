@@ -109,15 +109,19 @@ export const committedOffsetsReply = z.lazy(() =>
   })
 );
 
+/** `classic`, or `consumer` for KIP-848. Older brokers omit it. */
+const groupType = text.default("classic");
+
 export const listGroupsReply = z.lazy(() =>
   z.object({
-    groups: z.array(z.object({ group: text, state: text, protocolType: text })),
+    groups: z.array(z.object({ group: text, type: groupType, state: text, protocolType: text })),
   })
 );
 
 export const describeGroupReply = z.lazy(() =>
   z.object({
     group: text,
+    type: groupType,
     state: text,
     generation: count,
     protocolType: text,
