@@ -381,6 +381,9 @@ export class ReplicaReconciler {
     if (isSettled) return;
     this.#topicLocks.enqueue(name, async () => {
       await this.#cleanedUp;
+      // During `open`, the table can be ahead of `#topics`. Creating a deleted topic's replicas would displace those of
+      // a newer topic with the same name.
+      if (this.#options.table.nameOf(topic.entry.topicId) === undefined) return;
       const current = this.#current(topic.entry);
       if (current === null || await this.#settle(current) || this.#files.stopped !== null) return;
       // Retry later, when disk space or a leader may be available.

@@ -41,6 +41,11 @@ export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
       "next([groupId, request, caller.authorizer])",
       "next([groupId, request])",
     ]),
+    mutant("consumer group scenario: a deleted topic's replicas are created during startup", SCENARIO, [
+      "src/partitions/replica_reconciler.ts",
+      "      if (this.#options.table.nameOf(topic.entry.topicId) === undefined) return;\n",
+      "",
+    ]),
   ].map((each) => ({ ...each, isSimulated: true })),
   mutant("consumer group: owners built during the replay", "test/coordinator/group/consumer/consumer_group.test.ts", [
     `${FOLDER}/consumer_group.ts`,
