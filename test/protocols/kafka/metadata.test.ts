@@ -111,12 +111,13 @@ test("Metadata auto-creates a missing topic if both the request and the broker a
 test("Metadata looks up topics by id from v12 on", async () => {
   await using kafka = await openKafka();
   const { topicId } = await kafka.broker.createTopic("orders");
-  const describe = async (version: number, id: string) => {
-    const topics = [{ name: null, topicId: id }];
+  const describe = async (version: number, id: string, name: string | null = null) => {
+    const topics = [{ name, topicId: id }];
     const response = await kafka.call(metadataApi, version, { ...named(), topics });
     return response.topics.map(({ errorCode, name }) => [errorCode, name]);
   };
   deepEqual(await describe(12, topicId), [[0, "orders"]]);
+  deepEqual(await describe(12, topicId, ""), [[0, "orders"]]);
   deepEqual(await describe(12, "AAAAAAAAAAAAAAAAAAAABQ"), [[100, null]]);
   deepEqual(await describe(11, topicId), [[42, ""]]);
 });

@@ -57,7 +57,9 @@ function isById({ name, topicId }: RequestedTopic): boolean {
 
 function topicsOf({ topics }: MetadataRequest, { broker, apiVersion }: RequestContext): readonly RequestedTopic[] {
   const isAll = topics === null || (topics.length === 0 && apiVersion < NULL_IS_ALL_VERSION);
-  return isAll ? broker.topicNames({ withInternal: true }).map((name) => ({ name, topicId: UUID_NONE })) : topics;
+  if (isAll) return broker.topicNames({ withInternal: true }).map((name) => ({ name, topicId: UUID_NONE }));
+  // The Java consumer looks up the topics of a regex subscription by id, with an empty name instead of null.
+  return topics.map((topic) => topic.name === "" && isById(topic) ? { ...topic, name: null } : topic);
 }
 
 function clusterPart(
