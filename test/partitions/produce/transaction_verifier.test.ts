@@ -83,7 +83,7 @@ test("TransactionVerifier does not let a repeated marker close a later transacti
   const { log, replica, calls, send, mark, respond } = openLeader();
   await Promise.all([send(), respond(txn(1))]);
   replica.epoch += 1;
-  replica.openTransaction = () => ({ epoch: 1 });
+  replica.openTransaction = () => ({ epoch: 1, firstOffset: 0 });
   const marked = mark({ ...txn(1), transactionalId: "earlier" }, "commit");
   await settle();
   // A coordinator that has lost its record of the completion reports the earlier transaction as prepared.
