@@ -237,6 +237,8 @@ const SIMULATION_SEEDS = {
   "cluster-consumers": [2, 500],
   "cluster-delayed": [2, 500],
   "cluster-queue": [2, 500],
+  "transactions": [3, 4000],
+  "cluster-transactions": [1, 1000],
   "cluster-members": [1, 500],
   "cluster-replacements": [1, 500],
   "cluster-observers": [1, 200],

@@ -16,6 +16,7 @@ import { PUSH_MUTANTS } from "./push_mutants.ts";
 import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { LSM_LOG_MUTANTS } from "./lsm_log_mutants.ts";
+import { TRANSACTION_MUTANTS } from "./transaction_mutants.ts";
 import { TOKEN_MUTANTS } from "./token_mutants.ts";
 import { TRANSACTION_LOG_MUTANTS } from "./transaction_log_mutants.ts";
 import { LSM_MUTANTS } from "./lsm_mutants.ts";
@@ -280,6 +281,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LSM_LOG_MUTANTS,
   ...JOURNAL_MUTANTS,
   ...TRANSACTION_LOG_MUTANTS,
+  ...TRANSACTION_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
   ...PUSH_MUTANTS,

@@ -11,6 +11,7 @@ import { REPLICAS_PROBES, ReplicasWorld } from "./replicas/replicas_world.ts";
 import type { Script } from "./script.ts";
 import type { SimulatedRun } from "./simulated_run.ts";
 import { SCENARIOS } from "./swarm.ts";
+import { TRANSACTION_PROBES, TransactionsWorld } from "./transactions/transactions_world.ts";
 import { World } from "./world.ts";
 
 interface WorldKind {
@@ -38,6 +39,12 @@ export const WORLDS: readonly WorldKind[] = [
     probes: TIERED_STORAGE_PROBES,
   },
   { about: "single brokers that share a bucket", Run: ResumeWorld, scenarios: ["resume"], probes: RESUME_PROBES },
+  {
+    about: "transactions on a single broker and in a cluster",
+    Run: TransactionsWorld,
+    scenarios: ["transactions", "cluster-transactions"],
+    probes: TRANSACTION_PROBES,
+  },
 ];
 
 /** Returns the world that runs a scenario. Throws a plain `Error` that lists the valid scenarios if it is unknown. */

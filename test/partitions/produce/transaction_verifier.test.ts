@@ -114,3 +114,24 @@ test("TransactionVerifier aborts a hanging transaction only if it begins at the 
   await Promise.all([send(), respond(txn(2))]);
   deepEqual(log, ["data", "abort", "data"]);
 });
+
+test("TransactionVerifier discards the response for a marker that its duplicate has overtaken", async () => {
+  const { log, replica, calls, send, mark, respond } = openLeader();
+  await Promise.all([send(), respond(txn(1))]);
+  replica.epoch += 1;
+  const delayed = mark(txn(1), "commit");
+  const call = calls.shift()!;
+  await Promise.all([mark(txn(1), "commit"), respond(true)]);
+  await Promise.all([send(), respond(txn(2))]);
+  call.resolve(true);
+  await delayed;
+  deepEqual(log, ["data", "commit", "data"]);
+});
+
+test("TransactionVerifier reports a marker as stale only while it is the leader", async () => {
+  const { replica, send, mark, respond } = openLeader();
+  await Promise.all([send(), respond(txn(1))]);
+  // A newer leader may have completed transaction 1 and accepted the batches of transaction 2.
+  Object.assign(replica, { confirmLeadership: () => Promise.reject(new SentinelError("not_leader", "Deposed")) });
+  await rejects(mark(txn(2), "commit"), { code: "not_leader" });
+});

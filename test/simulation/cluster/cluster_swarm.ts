@@ -4,11 +4,14 @@ import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
 import { drawJournalBytes } from "../swarm.ts";
+import { LATE_REQUESTS, LATE_RPCS } from "../transactions/transaction_faults.ts";
 import { CLUSTER_FAULTS, FULL_QUEUE, GRAY_FAULTS, WRONG_CLOCK } from "./cluster_faults.ts";
 import { EMPTY_DISK, MEMBERSHIP_CHANGES, UPGRADE } from "./operator.ts";
 
 export interface ClusterConfiguration extends HostsConfiguration {
   readonly nodes: number;
+  /** Whether the only node runs without `--cluster`. */
+  readonly isStandalone?: boolean;
   /** Virtual time during which clients and faults are active, before all faults are healed. */
   readonly durationMs: number;
   readonly clients: number;
@@ -148,6 +151,25 @@ function withOperations(drawn: ClusterConfiguration, random: SimulatedRandom): C
   };
 }
 
+/** The host faults that need no other host. */
+const LOCAL_FAULTS = ["kill", "stop", "power", "crash after disk effect", "pause", "failed sync", "disk full", "clock jump"];
+
+/** See `transactions_world.ts`, which has its own workload. */
+function withTransactions(drawn: ClusterConfiguration, random: SimulatedRandom, isStandalone: boolean): ClusterConfiguration {
+  const some = (faults: readonly string[]) => faults.filter(() => random.chance(2, 3));
+  const own = some([LATE_RPCS, LATE_REQUESTS, "crash at a transition", "corrupt snapshot"]);
+  const shared = { ...drawn, thinkMs: 150, durationMs: 4_000, faultEveryMs: random.pick([300, 700]) };
+  if (isStandalone) {
+    return { ...shared, nodes: 1, isStandalone, faults: [...own, ...drawn.faults.filter((fault) => LOCAL_FAULTS.includes(fault))] };
+  }
+  const gray = Object.keys(GRAY_FAULTS).filter(() => random.chance(1, 4));
+  const elections = some(["isolation at a transition", "leadership transfers"]);
+  const faults = [...own, ...elections, ...elections, ...drawn.faults, ...gray, ...drawCorruption(random)];
+  // Other scenarios cover small TCP segments, which would double the cost of a run.
+  const networkTiming = { ...drawn.networkTiming, segmentBytesMax: 65_536 };
+  return { ...shared, thinkMs: 350, durationMs: 6_000, networkTiming, faults };
+}
+
 export function drawCluster(random: SimulatedRandom, scenario: string): ClusterConfiguration {
   const thinkMs = random.pick([40, 100, 250]);
   const drawn: ClusterConfiguration = {
@@ -171,6 +193,7 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     hasPermanentFailure: false,
   };
   if (scenario === "cluster-weeks") return { ...drawn, ...WEEKS };
+  if (scenario.endsWith("transactions")) return withTransactions(drawn, random, scenario === "transactions");
   // No corruption with tiered storage, because its last phase restores a new cluster from empty disks.
   const corruption = scenario === "bucket" ? [] : drawCorruption(random);
   const faulty = { ...drawn, faults: [...drawn.faults, ...corruption] };

@@ -68,7 +68,7 @@ export class ClusterWorld extends HostsRun {
     const limits = random.stream("limits");
     if (this.hasFault(FULL_QUEUE)) {
       const [peerUnsentBytesMax, peerBacklogBytesMax] = limits.pick([[300, 1_000_000], [4_000, 16_000]] as const);
-      this.#lower(LIMITS, { peerUnsentBytesMax, peerBacklogBytesMax });
+      this.lower(LIMITS, { peerUnsentBytesMax, peerBacklogBytesMax });
     }
     if (this.changesMembers && limits.chance(1, 2)) this.trimMetadataOften();
   }
@@ -77,7 +77,7 @@ export class ClusterWorld extends HostsRun {
    * Lowers limits that have no setting until the run ends, so that a short run reaches them. This is safe because runs
    * never overlap within a process.
    */
-  #lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
+  protected lower<Limits extends object>(limits: Limits, lowered: { [Name in keyof Limits]?: number }): void {
     const real = { ...limits };
     this.atEnd(() => void Object.assign(limits, real));
     Object.assign(limits, lowered);
@@ -85,8 +85,8 @@ export class ClusterWorld extends HostsRun {
 
   /** Makes the metadata log take snapshots and delete segments, so that new nodes cannot replay it from the start. */
   protected trimMetadataOften(): void {
-    this.#lower(LIMITS, { metadataRecordsBeforeSnapshot: 5 });
-    this.#lower(METADATA_LOG_SETTINGS, { segmentBytes: 4_000 });
+    this.lower(LIMITS, { metadataRecordsBeforeSnapshot: 5 });
+    this.lower(METADATA_LOG_SETTINGS, { segmentBytes: 4_000 });
   }
 
   /** Undoes a change to global state when the run ends. */

@@ -4,7 +4,7 @@ import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
 import { FEATURE_LEVEL_MAX } from "../../../src/base/feature_level.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import { settingsWith } from "../../../src/base/settings.ts";
+import { type Settings, settingsWith } from "../../../src/base/settings.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { ClusterMember, ReplicatedPartition } from "../../../src/cluster/cluster_member.ts";
 import type { CommitPolicy } from "../../../src/cluster/commit_policy.ts";
@@ -98,11 +98,12 @@ export class NodeHost extends Host<Broker> {
 
   protected async open(process: SimulatedProcess): Promise<Broker> {
     const world = this.#world;
+    const { isStandalone = false } = world.configuration;
     const settings = settingsWith({
       data: DATA_PATH,
       host: this.name,
       port: BINARY_PORT,
-      cluster: this.list.map((host) => ({ host, port: BINARY_PORT })),
+      ...!isStandalone && { cluster: this.list.map((host) => ({ host, port: BINARY_PORT })) },
       autoCreate: false,
       segmentBytesMin: 100,
       offsetsTopicPartitions: 1,
@@ -114,6 +115,25 @@ export class NodeHost extends Host<Broker> {
       featureLevelMax: this.featureLevelMax,
       ...world.settings,
     });
+    const hooks = isStandalone ? {} : { cluster: await this.#join(process, settings) };
+    // The broker only checks whether a secret file is configured. It does not read the file.
+    const secret = world.configuration.hasUsers || world.configuration.hasQueues ? { secretFile: "secret" } : {};
+    const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
+      ...hooks,
+      onError: (error) => this.#onError(error),
+    });
+    if (report.offline.length > 0 && !this.needsRestart && world.victim !== this) {
+      throw new Violation(
+        "I44",
+        `${this.name}: a partition is offline although no corruption was injected: ${report.offline[0]}`,
+      );
+    }
+    if (!isStandalone) broker.setEndpoints({ id: this.nodeId!, host: this.name, port: BINARY_PORT, http: null });
+    return broker;
+  }
+
+  async #join(process: SimulatedProcess, settings: Settings): ReturnType<typeof joinCluster> {
+    const world = this.#world;
     const cluster = await joinCluster(process.platform, settings, {
       log: () => {},
       onRemoved: (reason) => this.#onRemoved(reason),
@@ -127,20 +147,7 @@ export class NodeHost extends Host<Broker> {
     this.nodeId = nodeId;
     this.replicas.clear();
     watchedNodes.set(cluster.peers, { world, host: this });
-    // The broker only checks whether a secret file is configured. It does not read the file.
-    const secret = world.configuration.hasUsers || world.configuration.hasQueues ? { secretFile: "secret" } : {};
-    const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
-      cluster,
-      onError: (error) => this.#onError(error),
-    });
-    if (report.offline.length > 0 && !this.needsRestart && world.victim !== this) {
-      throw new Violation(
-        "I44",
-        `${this.name}: a partition is offline although no corruption was injected: ${report.offline[0]}`,
-      );
-    }
-    broker.setEndpoints({ id: nodeId, host: this.name, port: BINARY_PORT, http: null });
-    return broker;
+    return cluster;
   }
 
   #onRemoved(reason: string): void {

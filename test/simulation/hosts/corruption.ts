@@ -1,5 +1,6 @@
 /** Corrupts data that a host has already synced to disk. */
 import { flipBit, overwrite, truncateOnVolume } from "../../../adapters/simulation/disk_corruption.ts";
+import { METADATA_TOPIC } from "../../../src/cluster/partition_store.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
 import { RECORD_HEADER_BYTES, WAL_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
@@ -50,6 +51,18 @@ export async function corruptHost({ world, host, random }: Injection, onCorrupt:
     world.probes.sometimes(losesTail ? "a tail was lost" : "a bit was flipped");
   }
   await world.sleep(random.between(1, random.pick([100, 4_000])));
+  host.start();
+}
+
+/** Kills the host, and corrupts the newest producer snapshot of some logs. They can rebuild it without another replica. */
+export async function corruptSnapshots({ world, host, random }: Injection): Promise<void> {
+  host.kill();
+  const paths = host.volume.filePaths().filter((path) => /\d{20}\.snapshot$/.test(path) && !path.includes(METADATA_TOPIC));
+  for (const [at, path] of paths.entries()) {
+    const isNewest = directoryOf(path) !== directoryOf(paths[at + 1] ?? "");
+    if (isNewest && bytesOf(host.volume, path).length > 0 && random.chance(2, 3)) flipOneBit(host.volume, path, random);
+  }
+  await world.sleep(random.between(1, 300));
   host.start();
 }
 

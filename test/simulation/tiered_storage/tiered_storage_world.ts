@@ -3,12 +3,10 @@
  * store is slow, rejects requests, loses responses and applies requests late. At the end all disks are lost, and a new
  * cluster is restored while faults continue.
  */
-import { SimulatedObjectStore, SimulatedStore } from "../../../adapters/simulation/object_store.ts";
-import { asSentinelError } from "../../../src/base/errors.ts";
+import { SimulatedStore } from "../../../adapters/simulation/object_store.ts";
 import type { Settings } from "../../../src/base/settings.ts";
-import { Broker } from "../../../src/broker/broker.ts";
+import type { Broker } from "../../../src/broker/broker.ts";
 import type { BrokerHooks } from "../../../src/partitions/types.ts";
-import { TieredStorage } from "../../../src/tiered_storage/tiered_storage.ts";
 import { CATALOG_KEY } from "../../../src/tiered_storage/manifests.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { Membership } from "../cluster/checkers/membership.ts";
@@ -21,6 +19,7 @@ import { runCluster } from "../cluster/run_cluster.ts";
 import { runNemesis } from "../hosts/host_faults.ts";
 import { checkQuorumOrRemote, segmentsIn } from "./quorum_or_remote.ts";
 import { STORE_PROBES, StoreFaults } from "./store_faults.ts";
+import { TieredBrokers } from "./tiered_brokers.ts";
 
 export const TIERED_STORAGE_PROBES = [
   ...STORE_PROBES,
@@ -46,7 +45,7 @@ export class TieredStorageWorld extends ClusterWorld {
     retentionCheckMs: 1_000,
     restore: false,
   };
-  readonly #tiers = new WeakMap<Broker, TieredStorage>();
+  readonly #brokers: TieredBrokers = new TieredBrokers(this, this.#store);
   #nextRecordCheckMs = 0;
   override readonly topicConfig = {
     "storage.engine": "log",
@@ -76,32 +75,12 @@ export class TieredStorageWorld extends ClusterWorld {
     }
   }
 
-  override async openBroker(platform: Platform, given: Settings, hooks: BrokerHooks): ReturnType<typeof Broker.open> {
-    const settings = { ...given, ...this.#settings, nodeId: hooks.cluster!.directory.nodeId };
-    const tier = new TieredStorage(
-      platform,
-      new SimulatedObjectStore(this.#store, platform.clock),
-      settings,
-      (level, line) => {
-        if (level === "error" || line.includes("outdated copy")) {
-          this.violate("I48", `unexpected log line on ${settings.host}: ${line}`);
-        }
-      },
-    );
-    await tier.acquire();
-    const opened = await Broker.open(platform, settings, { ...hooks, tier });
-    this.#tiers.set(opened.broker, tier);
-    await tier.start(opened.broker).catch((thrown: unknown) => {
-      // A broker fails to start if it has never been able to reach its bucket.
-      this.hosts.find(({ name }) => name === settings.host)!.needsRestart ||=
-        asSentinelError(thrown).definition.retryable;
-      throw thrown;
-    });
-    return opened;
+  override openBroker(platform: Platform, given: Settings, hooks: BrokerHooks): ReturnType<typeof Broker.open> {
+    return this.#brokers.open(platform, { ...given, ...this.#settings }, hooks);
   }
 
-  override async closeBroker(broker: Broker): Promise<void> {
-    await Promise.all([this.#tiers.get(broker)!.close(), broker.close()]);
+  override closeBroker(broker: Broker): Promise<void> {
+    return this.#brokers.close(broker);
   }
 
   #isUploaded(): boolean {
