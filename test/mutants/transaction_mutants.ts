@@ -62,7 +62,11 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     "pins: a pinned lease expires",
     GROUP_TESTS,
     [`${GROUP}/lease/lease_table.ts`, "pin === undefined ? untilMs : Infinity", "untilMs"],
-    [`${GROUP}/lease/lease_table.ts`, "entry.pin !== undefined || (entry.isLive && isFuture)", "entry.isLive && isFuture"],
+    [
+      `${GROUP}/lease/lease_table.ts`,
+      "entry.pin !== undefined || (entry.isLive && isFuture)",
+      "entry.isLive && isFuture",
+    ],
   ),
   ...[
     mutant("pins: a finished lease is accepted", "transactions", [

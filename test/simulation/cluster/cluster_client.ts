@@ -53,9 +53,9 @@ export class ClusterClient {
       if (broker === null || process === null) return this.#lose(`${host.name} is down`);
       const api = this.isRouted ? broker.routed : broker;
       const { events, disk } = process;
-      // A paused process reads the request when it resumes.
+      // A paused process reads the request when it resumes, unless it has been killed in the meantime.
       const response = events.isStopped
-        ? new Promise<void>((resume) => events.sleep(resume)).then(() => work(api))
+        ? new Promise<void>((resume) => events.sleep(() => void (disk.isHalted || resume()))).then(() => work(api))
         : work(api);
       return this.#responseOf(host, settled(response), disk.halted, endMs);
     });

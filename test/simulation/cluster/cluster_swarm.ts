@@ -152,15 +152,33 @@ function withOperations(drawn: ClusterConfiguration, random: SimulatedRandom): C
 }
 
 /** The host faults that need no other host. */
-const LOCAL_FAULTS = ["kill", "stop", "power", "crash after disk effect", "pause", "failed sync", "disk full", "clock jump"];
+const LOCAL_FAULTS = [
+  "kill",
+  "stop",
+  "power",
+  "crash after disk effect",
+  "pause",
+  "failed sync",
+  "disk full",
+  "clock jump",
+];
 
 /** See `transactions_world.ts`, which has its own workload. */
-function withTransactions(drawn: ClusterConfiguration, random: SimulatedRandom, isStandalone: boolean): ClusterConfiguration {
+function withTransactions(
+  drawn: ClusterConfiguration,
+  random: SimulatedRandom,
+  isStandalone: boolean,
+): ClusterConfiguration {
   const some = (faults: readonly string[]) => faults.filter(() => random.chance(2, 3));
   const own = some([LATE_RPCS, LATE_REQUESTS, "crash at a transition", "corrupt snapshot"]);
   const shared = { ...drawn, thinkMs: 150, durationMs: 4_000, faultEveryMs: random.pick([300, 700]) };
   if (isStandalone) {
-    return { ...shared, nodes: 1, isStandalone, faults: [...own, ...drawn.faults.filter((fault) => LOCAL_FAULTS.includes(fault))] };
+    return {
+      ...shared,
+      nodes: 1,
+      isStandalone,
+      faults: [...own, ...drawn.faults.filter((fault) => LOCAL_FAULTS.includes(fault))],
+    };
   }
   const gray = Object.keys(GRAY_FAULTS).filter(() => random.chance(1, 4));
   const elections = some(["isolation at a transition", "leadership transfers"]);

@@ -57,7 +57,9 @@ export async function corruptHost({ world, host, random }: Injection, onCorrupt:
 /** Kills the host, and corrupts the newest producer snapshot of some logs. They can rebuild it without another replica. */
 export async function corruptSnapshots({ world, host, random }: Injection): Promise<void> {
   host.kill();
-  const paths = host.volume.filePaths().filter((path) => /\d{20}\.snapshot$/.test(path) && !path.includes(METADATA_TOPIC));
+  const paths = host.volume.filePaths().filter((path) =>
+    /\d{20}\.snapshot$/.test(path) && !path.includes(METADATA_TOPIC)
+  );
   for (const [at, path] of paths.entries()) {
     const isNewest = directoryOf(path) !== directoryOf(paths[at + 1] ?? "");
     if (isNewest && bytesOf(host.volume, path).length > 0 && random.chance(2, 3)) flipOneBit(host.volume, path, random);

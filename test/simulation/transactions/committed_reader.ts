@@ -15,7 +15,8 @@ export async function fetchCommitted(
   request: FetchPartition,
   waitMs: number,
 ): Promise<CommittedRead> {
-  const [fetched] = await broker.fetch({ partitions: [request], minBytes: 1, waitMs, maxBytes: request.maxBytes }).result;
+  const [fetched] = await broker.fetch({ partitions: [request], minBytes: 1, waitMs, maxBytes: request.maxBytes })
+    .result;
   const { error, offset, batches, lastStable, highWatermark } = fetched!;
   if (error !== undefined) throw error;
   const ledger = world.model.ledger(request.topic, request.partition);

@@ -47,7 +47,9 @@ export class KafkaClient extends ClusterClient {
         return await this.#track(host, request);
       } catch (thrown) {
         const failure = failureOf(thrown);
-        if (attempt === ATTEMPTS_MAX || (failure instanceof SentinelError && FINAL_ERRORS.has(failure.code))) throw failure;
+        if (attempt === ATTEMPTS_MAX || (failure instanceof SentinelError && FINAL_ERRORS.has(failure.code))) {
+          throw failure;
+        }
         if (search.host === host && !isBusy(failure)) search.next();
         await world.sleep(attempt < world.hosts.length ? 1 : 40 * attempt);
       }

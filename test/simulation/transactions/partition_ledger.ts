@@ -100,7 +100,8 @@ export class PartitionLedger {
     if (isLeader && epoch >= this.#newestLeader.epoch) {
       const before = this.#newestLeader.lastStableOffset;
       if (lastStableOffset < before) {
-        throw new Violation("I73", `${this.name}: the last stable offset fell from ${before} to ${lastStableOffset}`);
+        const detail = `fell from ${before} to ${lastStableOffset}, with a high watermark of ${highWatermark}`;
+        throw new Violation("I73", `${this.name}: the last stable offset ${detail}`);
       }
       this.#newestLeader = { epoch, lastStableOffset };
     }

@@ -51,7 +51,11 @@ export class GroupProcessor {
     const client = this.#client;
     try {
       this.#assigned ??= await this.#join();
-      await client.send(MEMBERS, async ({ groups }) => assertNoError(await groups.heartbeat(MEMBERS, this.#member)), false);
+      await client.send(
+        MEMBERS,
+        async ({ groups }) => assertNoError(await groups.heartbeat(MEMBERS, this.#member)),
+        false,
+      );
       for (const partition of this.#assigned) await this.#process(partition);
     } catch (thrown) {
       const failure = failureOf(thrown);
@@ -116,7 +120,11 @@ export class GroupProcessor {
     const from = this.#positions.get(partition) ?? await this.fetchStableOffset(partition);
     const request = { topic: INPUT, partition, offset: from, maxBytes: world.isEnding ? 100_000 : 600 };
     const name = partitionName(INPUT, partition);
-    const { records, next } = await this.#client.send(name, (broker) => fetchCommitted(world, broker, request, 0), false);
+    const { records, next } = await this.#client.send(
+      name,
+      (broker) => fetchCommitted(world, broker, request, 0),
+      false,
+    );
     if (records.length === 0) return void this.#positions.set(partition, next);
     this.#positions.delete(partition);
     const hasCommitted = await this.#producer.transact(async (transaction) => {
@@ -185,7 +193,11 @@ export class LeaseProcessor {
       { topic: random.pick([EVENTS, TABLE]), values: [model.newValue(transaction)] },
     ];
     // Without offsets, an acknowledgment would cover only what another transaction has left of the lease.
-    const ack: LeaseAck = { kind: "ack", claim: parseLeaseToken(lease.token), offsets: jobs.map(({ offset }) => offset) };
+    const ack: LeaseAck = {
+      kind: "ack",
+      claim: parseLeaseToken(lease.token),
+      offsets: jobs.map(({ offset }) => offset),
+    };
     const key = random.chance(1, 3) ? { key: btoa(transaction.name), isRetryKey: false, fingerprint: "same" } : null;
     const request = (): OneShotRequest => ({
       writes: written.map(({ topic, values }) => ({
@@ -202,7 +214,9 @@ export class LeaseProcessor {
         const host = random.pick(world.hosts);
         const { ranges, isReplay } = await this.#client.call(host, (broker) => broker.executeTransaction(request()));
         model.onCommitAcknowledged(transaction);
-        written.forEach(({ topic, values }, at) => model.ledger(topic, 0).checkAcknowledged(ranges[at]![0]![1], values));
+        written.forEach(({ topic, values }, at) =>
+          model.ledger(topic, 0).checkAcknowledged(ranges[at]![0]![1], values)
+        );
         world.probes.sometimes(isReplay ? "a one-shot transaction was replayed" : "a one-shot transaction committed");
         if (random.chance(2, 3)) return;
       } catch (thrown) {

@@ -104,7 +104,9 @@ export class TransactionModel {
         if (written === undefined) continue;
         const { transaction: { phase, rejection = "" }, source } = written;
         const invariant = FORBIDDEN_COMMITS[phase];
-        if (invariant) throw new Violation(invariant, `${ledger.name}: "${value}" is committed, but was ${phase} ${rejection}`);
+        if (invariant) {
+          throw new Violation(invariant, `${ledger.name}: "${value}" is committed, but was ${phase} ${rejection}`);
+        }
         if (source === null) continue;
         const other = this.#outputs.get(source) ?? value!;
         if (other !== value) throw new Violation("I74", `"${source}" has two outputs: "${other}" and "${value}"`);
@@ -125,7 +127,9 @@ export class TransactionModel {
     if (before === null || !isPrepared(before)) return;
     if (state !== null && isPrepared(state) && state.txn.number === before.txn.number) return;
     for (const ledger of this.ledgers.values()) {
-      const batch = ledger.open.get(before.txn.producerId)?.find(({ producer }) => producer!.epoch === before.txn.epoch);
+      const batch = ledger.open.get(before.txn.producerId)?.find(({ producer }) =>
+        producer!.epoch === before.txn.epoch
+      );
       if (batch === undefined) continue;
       const name = nameOf({ transactionalId, ...before.txn });
       throw new Violation("I71", `${name} is complete, but is open at offset ${batch.offset} of ${ledger.name}`);
@@ -141,7 +145,10 @@ export class TransactionModel {
   /** `before` is the partition's entry of `groupOffsets` when the request was sent (I75). */
   checkStableOffset(partition: PartitionId, fetched: Offset, before: Offset): void {
     if (fetched >= before) return;
-    throw new Violation("I75", `the stable offset of partition ${partition} is ${fetched}, but ${before} was committed`);
+    throw new Violation(
+      "I75",
+      `the stable offset of partition ${partition} is ${fetched}, but ${before} was committed`,
+    );
   }
 
   /** Returns the committed inputs for which the processor has no committed output. */
@@ -159,7 +166,10 @@ export class TransactionModel {
       const counts = values.map((value) => copies.get(value)?.length ?? 0);
       const expected = phase === "committed" || (phase === "committing" && counts[0]! > 0) ? 1 : 0;
       if (counts.every((count) => count === expected)) continue;
-      throw new Violation("I32", `${name} is ${phase}, and its records have ${counts.join(", ")} committed copies ${rejection}`);
+      throw new Violation(
+        "I32",
+        `${name} is ${phase}, and its records have ${counts.join(", ")} committed copies ${rejection}`,
+      );
     }
   }
 }

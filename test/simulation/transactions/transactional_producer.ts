@@ -82,7 +82,9 @@ export class TransactionalProducer {
     await this.#add(group, ({ transactions }) => transactions.addGroup(transactionalId, producer, group));
     const claim = { ...producer, transactionalId, adds: this.#protocol !== "v1" };
     await this.client.send(group, async ({ groups }) => {
-      for (const { error } of await groups.commitTransactionalOffsets(group, member, offsets, claim)) assertNoError(error);
+      for (const { error } of await groups.commitTransactionalOffsets(group, member, offsets, claim)) {
+        assertNoError(error);
+      }
     });
   }
 
@@ -159,7 +161,10 @@ export async function produceTransactions(
       for (let rounds = random.between(1, 2); rounds > 0; rounds--) {
         const first = random.pick(writable);
         const writes = writable.filter((each) => each === first || random.chance(1, 3)).map((partition) =>
-          producer.write(partition, Array.from({ length: random.between(1, 2) }, () => world.model.newValue(transaction)))
+          producer.write(
+            partition,
+            Array.from({ length: random.between(1, 2) }, () => world.model.newValue(transaction)),
+          )
         );
         for (const write of writes) void world.guard(() => write.catch((thrown) => void failureOf(thrown)));
         if (random.chance(1, 8)) {

@@ -22,15 +22,7 @@ import { TieredBrokers } from "../tiered_storage/tiered_brokers.ts";
 import { fetchCommitted, interfere, readCommitted } from "./committed_reader.ts";
 import { GroupProcessor, LeaseProcessor, MEMBERS, WORKERS } from "./processors.ts";
 import { delayRpcs, LATE_RPCS, TRANSACTION_FAULTS } from "./transaction_faults.ts";
-import {
-  EVENTS,
-  INPUT,
-  INPUT_PARTITIONS,
-  OUTPUT,
-  PARTITIONS,
-  TABLE,
-  TransactionModel,
-} from "./transaction_model.ts";
+import { EVENTS, INPUT, INPUT_PARTITIONS, OUTPUT, PARTITIONS, TABLE, TransactionModel } from "./transaction_model.ts";
 import { produceTransactions } from "./transactional_producer.ts";
 import { committedRead, LogWatch } from "./watch_logs.ts";
 
@@ -55,7 +47,12 @@ export const TRANSACTION_PROBES = [
 /** The wall time at which every simulation starts. */
 const START_MS = 1_767_225_600_000;
 const STABLE_MS_MAX = 60_000;
-const BUCKET_SETTINGS = { bucket: "s3://simulated", bucketCheckMs: 300, bucketUploadInterval: 1, bucketBlockBytes: 500 };
+const BUCKET_SETTINGS = {
+  bucket: "s3://simulated",
+  bucketCheckMs: 300,
+  bucketUploadInterval: 1,
+  bucketBlockBytes: 500,
+};
 
 export class TransactionsWorld extends ClusterWorld {
   readonly model = new TransactionModel();
@@ -115,7 +112,9 @@ export class TransactionsWorld extends ClusterWorld {
     await this.#createTopics();
     const faults = { ...CLUSTER_FAULTS, ...GRAY_FAULTS, ...CLUSTER_CORRUPTION, ...TRANSACTION_FAULTS };
     this.spawn(() => runNemesis<TransactionsWorld>(this, faults));
-    for (const protocol of ["v1", random.pick(["v1", "v2", "v2"] as const), random.pick(["v2", "flink"] as const)] as const) {
+    for (
+      const protocol of ["v1", random.pick(["v1", "v2", "v2"] as const), random.pick(["v2", "flink"] as const)] as const
+    ) {
       const id = `producer${random.below(1_000_000)}`;
       this.spawn(() => produceTransactions(this, id, id, protocol, thinkMs));
       if (protocol === "flink" || random.chance(1, 2)) continue;
@@ -124,7 +123,9 @@ export class TransactionsWorld extends ClusterWorld {
     }
     const some = random.pick([[MEMBERS], [WORKERS], [MEMBERS, WORKERS]]);
     const count = (group: string) => some.includes(group) ? [0, 1] : [];
-    const members = count(MEMBERS).map((at) => new GroupProcessor(this, `member${at}`, random.pick(["v1", "v2"] as const)));
+    const members = count(MEMBERS).map((at) =>
+      new GroupProcessor(this, `member${at}`, random.pick(["v1", "v2"] as const))
+    );
     const workers = count(WORKERS).map((at) => new LeaseProcessor(this, `worker${at}`));
     for (const processor of [...members, ...workers]) this.spawn(() => processor.run());
     this.spawn(() => readCommitted(this, "reader"));
@@ -144,16 +145,24 @@ export class TransactionsWorld extends ClusterWorld {
   #watchOutcomes(): void {
     const check = (...args: Parameters<TransactionModel["onOutcomeSent"]>): void =>
       void this.guard(async () => this.model.onOutcomeSent(...args));
-    this.wrap(TransactionVerifier.prototype, "writeMarker", (write) =>
-      function (this: TransactionVerifier, replica, request) {
-        check(request.ref, request.outcome);
-        return write.call(this, replica, request);
-      });
-    this.wrap(GroupService.prototype, "completeTransaction", (complete) =>
-      function (this: GroupService, groupId, ref, outcome) {
-        check(ref, outcome);
-        return complete.call(this, groupId, ref, outcome);
-      });
+    this.wrap(
+      TransactionVerifier.prototype,
+      "writeMarker",
+      (write) =>
+        function (this: TransactionVerifier, replica, request) {
+          check(request.ref, request.outcome);
+          return write.call(this, replica, request);
+        },
+    );
+    this.wrap(
+      GroupService.prototype,
+      "completeTransaction",
+      (complete) =>
+        function (this: GroupService, groupId, ref, outcome) {
+          check(ref, outcome);
+          return complete.call(this, groupId, ref, outcome);
+        },
+    );
   }
 
   async #createTopics(): Promise<void> {
@@ -222,7 +231,10 @@ export class TransactionsWorld extends ClusterWorld {
   async #waitUntilStable(): Promise<void> {
     const statuses = ["Ongoing", "PrepareCommit", "PrepareAbort"] as const;
     for (const endMs = this.nowMs + STABLE_MS_MAX;; await this.sleep(300)) {
-      const listed = await this.#client.complete("list transactions", ({ transactions }) => transactions.list({ statuses }));
+      const listed = await this.#client.complete(
+        "list transactions",
+        ({ transactions }) => transactions.list({ statuses }),
+      );
       const open = [...this.model.ledgers.values()].filter(({ open }) => open.size > 0);
       if (listed.length + open.length === 0) return;
       if (this.nowMs < endMs) continue;
@@ -251,7 +263,10 @@ export class TransactionsWorld extends ClusterWorld {
         for (const { place, log, isClosed } of [...replicas.values()]) {
           if (isClosed || place.topic !== topic || place.partition !== partition) continue;
           const replica = log.owner as LocalReplica;
-          this.probes.sometimes("transactions were only in the object store", replica.localStartOffset > replica.startOffset);
+          this.probes.sometimes(
+            "transactions were only in the object store",
+            replica.localStartOffset > replica.startOffset,
+          );
           try {
             for (let from = Math.max(ledger.startOffset, replica.localStartOffset); from < replica.lastStableOffset;) {
               const batches = await Promise.race([replica.readCommitted(from, 1_000_000), process!.disk.halted]) ?? [];
