@@ -21,6 +21,7 @@ const TIMING_SENSITIVE = [
   "access",
   "cluster_group",
   "cluster_restart",
+  "exactly_once_drill",
   "proxies",
   "queue_drill",
   "signed_tokens",

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
+import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { withLock } from "../../tools/lock.mjs";
 
@@ -38,7 +39,9 @@ export function mavenLibraries(cache, name, pom) {
 function download(pom, libraries) {
   const part = `${libraries}.part`;
   const args = ["-q", "-B", "-f", pom, "dependency:copy-dependencies", `-DoutputDirectory=${part}`];
-  const copied = spawnSync("mvn", args, { encoding: "utf8", timeout: FETCH_MS_MAX });
+  // Maven runs for seconds, in which the optimizing compiler would use more CPU time than it saves.
+  const env = { ...process.env, MAVEN_OPTS: `-XX:TieredStopAtLevel=1 ${process.env.MAVEN_OPTS ?? ""}` };
+  const copied = spawnSync("mvn", args, { encoding: "utf8", timeout: FETCH_MS_MAX, env });
   if (copied.error !== undefined) throw new KafkaUnavailable(`mvn: ${copied.error.message}`);
   if (copied.status !== 0) {
     const line = copied.stdout.split("\n").find((text) => text.includes("ERROR")) ?? copied.stderr.trim();
