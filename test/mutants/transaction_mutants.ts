@@ -68,6 +68,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       "entry.isLive && isFuture",
     ],
   ),
+    mutant("pending offsets: the member is validated before the verification", "test/coordinator/transaction/late_verification.test.ts", [
+      `${GROUP}/group_service.ts`,
+      "    const commit = (ref: TxnRef) => this.#commit(",
+      `    const group = this.#coordinator.get(groupId);
+    if (group?.validateOffsetCommit({ ...identity, offsets: [] }, true, (machine as GroupStateMachine).now) === null) {
+      identity = { memberId: "", instanceId: null, generation: -1 };
+    }
+    const commit = (ref: TxnRef) => this.#commit(`,
+    ]),
   ...[
     mutant("pins: a finished lease is accepted", "transactions", [
       `${GROUP}/lease/group_leases.ts`,
@@ -85,15 +94,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       "src/cluster/local_replica.ts",
       "options.sync === true || batches[0]!.isTransactional",
       "options.sync === true",
-    ]),
-    mutant("pending offsets: the member is validated before the verification", "transactions", [
-      `${GROUP}/group_service.ts`,
-      "    const commit = (ref: TxnRef) => this.#commit(",
-      `    const group = this.#coordinator.get(groupId);
-    if (group?.validateOffsetCommit({ ...identity, offsets: [] }, true, (machine as GroupStateMachine).now) === null) {
-      identity = { memberId: "", instanceId: null, generation: -1 };
-    }
-    const commit = (ref: TxnRef) => this.#commit(`,
     ]),
   ].map((each) => ({ ...each, isSimulated: true })),
 ];
