@@ -160,7 +160,8 @@ export async function produceTransactions(
     await producer.transact(async (transaction) => {
       for (let rounds = random.between(1, 2); rounds > 0; rounds--) {
         const first = random.pick(writable);
-        const writes = writable.filter((each) => each === first || random.chance(1, 3)).map((partition) =>
+        // A partition may have two batches in flight.
+        const writes = [first, ...writable.filter(() => random.chance(1, 3))].map((partition) =>
           producer.write(
             partition,
             Array.from({ length: random.between(1, 2) }, () => world.model.newValue(transaction)),

@@ -8,6 +8,7 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { LocalReplica } from "../../../src/cluster/local_replica.ts";
+import { OFFSETS_TOPIC_CONFIG, TRANSACTIONS_TOPIC_CONFIG } from "../../../src/metadata/internal_topics.ts";
 import { TransactionVerifier } from "../../../src/partitions/produce/transaction_verifier.ts";
 import { GroupService } from "../../../src/coordinator/group/group_service.ts";
 import { CLUSTER_CORRUPTION, CLUSTER_FAULTS, GRAY_FAULTS } from "../cluster/cluster_faults.ts";
@@ -107,6 +108,7 @@ export class TransactionsWorld extends ClusterWorld {
     const [random, { thinkMs, durationMs }] = [this.#random, this.configuration];
     this.lower(LIMITS, { partitionAbortedMax: random.pick([0, 2, LIMITS.partitionAbortedMax]) });
     this.#watchOutcomes();
+    if (this.random.stream("internal topics").chance(1, 2)) this.#compactInternalTopics();
     if (this.hasFault(LATE_RPCS)) delayRpcs(this);
     for (const host of this.hosts) host.start();
     await this.#createTopics();
@@ -140,6 +142,13 @@ export class TransactionsWorld extends ClusterWorld {
     const faults = new StoreFaults(this, this.random.stream("bucket"));
     store.outcomeOf = () => faults.draw();
     return new TieredBrokers(this, store);
+  }
+
+  /** Makes the coordinators load their state from compacted logs. */
+  #compactInternalTopics(): void {
+    for (const config of [TRANSACTIONS_TOPIC_CONFIG, OFFSETS_TOPIC_CONFIG]) {
+      this.wrap(config as Record<string, string>, "segment.bytes", () => "4000");
+    }
   }
 
   #watchOutcomes(): void {
