@@ -68,7 +68,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       "entry.isLive && isFuture",
     ],
   ),
-    mutant("pending offsets: the member is validated before the verification", "test/coordinator/transaction/late_verification.test.ts", [
+  mutant(
+    "pending offsets: the member is validated before the verification",
+    "test/coordinator/transaction/late_verification.test.ts",
+    [
       `${GROUP}/group_service.ts`,
       "    const commit = (ref: TxnRef) => this.#commit(",
       `    const group = this.#coordinator.get(groupId);
@@ -76,7 +79,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       identity = { memberId: "", instanceId: null, generation: -1 };
     }
     const commit = (ref: TxnRef) => this.#commit(`,
-    ]),
+    ],
+  ),
   ...[
     mutant("pins: a finished lease is accepted", "transactions", [
       `${GROUP}/lease/group_leases.ts`,

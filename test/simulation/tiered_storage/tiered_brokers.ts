@@ -18,7 +18,7 @@ export class TieredBrokers {
     this.#store = store;
   }
 
-  async open(platform: Platform, given: Settings, hooks: BrokerHooks): ReturnType<typeof Broker.open> {
+  async open(platform: Platform, given: Settings, hooks: BrokerHooks = {}): ReturnType<typeof Broker.open> {
     const settings = { ...given, nodeId: hooks.cluster?.directory.nodeId ?? given.nodeId };
     const tier = new TieredStorage(
       platform,
