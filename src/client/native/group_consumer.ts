@@ -175,14 +175,16 @@ export class GroupConsumer {
       this.#recordsLeft -= records.length;
       const done = records.length === 0 ? 0 : await this.#handler.onRecords(records, partition);
       if (done < records.length) this.#recordsLeft = 0;
-      if (done > 0) this.#advance(partition, done === read.length ? reader.next : records[done - 1]!.offset + 1);
+      // A read without records can still have passed transaction markers, which would otherwise count as lag.
+      if (done === read.length) this.#advance(partition, reader.next);
+      else if (done > 0) this.#advance(partition, records[done - 1]!.offset + 1);
       if (this.#clock.monotonicMs() - this.#committedMs >= COMMIT_MS) await this.#commit();
     }
   }
 
   #advance(partition: PartitionId, next: Offset): void {
-    const { committed } = this.#progress.get(partition)!;
-    this.#progress.set(partition, { committed, next, isCommitted: false });
+    const progress = this.#progress.get(partition)!;
+    if (next > progress.next) this.#progress.set(partition, { ...progress, next, isCommitted: false });
   }
 
   async #commit(): Promise<void> {

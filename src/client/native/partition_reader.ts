@@ -52,7 +52,7 @@ export class PartitionReader {
     this.#prefetch = null;
     // Stop if the broker returns no records and does not advance, because the read would otherwise loop forever.
     const isStuck = records.length === 0 && next <= this.#next && end !== Infinity;
-    this.#next = isStuck ? end : next;
+    this.#next = isStuck ? end : Math.min(next, end);
     if (this.#next < end && recordsMax > records.length) {
       this.#prefetch = this.#fetch(recordsMax - records.length);
       // Avoid an unhandled rejection. The next `read`, if there is one, reports the failure.

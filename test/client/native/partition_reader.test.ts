@@ -21,3 +21,14 @@ test("PartitionReader fails with topic_id_mismatch after the topic is recreated"
   await rejects(reader.read(1), { code: "topic_id_mismatch" });
   client.close();
 });
+
+test("PartitionReader does not move past its end offset, so that a group commits no unread record", async () => {
+  await using broker = await startTestBroker(currentPlatform({ memory: true }));
+  const { network, clock } = currentPlatform();
+  const client = await connectNative(network, clock, { host: "127.0.0.1", port: Number(broker.kafka.split(":")[1]) });
+  await client.produceRecords({ topic: "orders" }, [record("a"), record("produced after the end was read")]);
+  const reader = new PartitionReader(client, { topic: "orders", partition: 0, next: 0, end: 1 });
+  const read = await reader.read(10);
+  client.close();
+  deepEqual([read!.length, reader.next], [1, 1]);
+});
