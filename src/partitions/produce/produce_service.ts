@@ -18,7 +18,7 @@ import { Partitioner, type PartitionerName } from "./partitioner.ts";
 import { buildBatches, type PartitionRecords, splitIntoBatches, withClockTolerance } from "./batching.ts";
 import { FirstSequenceGuard } from "./first_sequence_guard.ts";
 import { ConversionQueue, TopicCreationQueue } from "./ordering.ts";
-import { assertNoOpenTransaction, type TransactionVerifier } from "./transaction_verifier.ts";
+import { assertNoOpenTransaction, assertNotPartlyStored, type TransactionVerifier } from "./transaction_verifier.ts";
 import {
   BatchValidator,
   convertedBatch,
@@ -358,7 +358,10 @@ export class ProduceService {
     options: ProduceOptions,
   ): Promise<ReplicaAppend> {
     const request = { ...options.transaction!, topicId, batch: batches[0]!, owner: options.owner ?? null };
-    return this.#options.verifier.append(replica, request, () => appendBatches(replica, batches, options));
+    return this.#options.verifier.append(replica, request, () => {
+      assertNotPartlyStored(replica, batches);
+      return appendBatches(replica, batches, options);
+    });
   }
 
   /** Charges `heldBytes` for batches of `bytes`, and returns the function that releases them. Throws `overloaded`. */

@@ -186,6 +186,16 @@ export function assertNoOpenTransaction(replica: Replica, { producerId }: Record
   throw new SentinelError("invalid_txn_state", detail);
 }
 
+/**
+ * Throws `transaction_abortable` if an earlier leader has stored only the first of a request's batches. The others would
+ * skip verification along with the duplicate, and their offsets would not follow its offsets.
+ */
+export function assertNotPartlyStored(replica: Replica, batches: readonly RecordBatch[]): void {
+  if (batches.length === 1 || !isDuplicate(replica, batches[0]!) || isDuplicate(replica, batches.at(-1)!)) return;
+  const detail = `A failover of ${partitionName(replica.topic, replica.partition)} lost some of the records`;
+  throw new SentinelError("transaction_abortable", detail);
+}
+
 /** Calls `work` synchronously, and keeps the producer's entry at least until it has finished. */
 async function withEntry<Result>(
   { producers, share }: Term,

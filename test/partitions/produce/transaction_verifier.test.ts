@@ -8,7 +8,9 @@ import { TransactionVerifier } from "../../../src/partitions/produce/transaction
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { markerOutcome } from "../../../src/records/transaction_marker.ts";
+import { openBroker } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
+import { appendToReplica, OrdersHook } from "../../storage/transaction_fixture.ts";
 
 const txn = (number: number): TxnRef => ({ transactionalId: "a", producerId: 7n, epoch: 0, number });
 const settle = () => new Promise((resolve) => void setImmediate(resolve));
@@ -134,4 +136,20 @@ test("TransactionVerifier reports a marker as stale only while it is the leader"
   // A newer leader may have completed transaction 1 and accepted the batches of transaction 2.
   Object.assign(replica, { confirmLeadership: () => Promise.reject(new SentinelError("not_leader", "Deposed")) });
   await rejects(mark(txn(2), "commit"), { code: "not_leader" });
+});
+
+test("a retried transactional append is rejected if only its first batches were stored", async () => {
+  const hook = new OrdersHook();
+  await using opened = await openBroker({ commitPolicyOf: hook.commitPolicyOf });
+  const { broker } = opened;
+  await broker.createTopic("orders", { partitions: 1, config: { "max.message.bytes": "1000" } });
+  // An earlier leader replicated the first of two batches, and the transaction has been aborted since.
+  await appendToReplica(hook.replica, "7:a 7:abort");
+  const record = { key: null, value: new Uint8Array(600), headers: [] };
+  const [outcome] = await broker.produceRecords("orders", [{ record }, { record }], {
+    acks: "all",
+    producer: { producerId: 7n, epoch: 0, sequences: new Map() },
+    transaction: { transactionalId: "a", adds: false },
+  });
+  deepEqual([outcome!.ok, hook.replica.openTransactions().length], [false, 0]);
 });
