@@ -3,7 +3,7 @@
  * run includes every test file that imports this module.
  */
 import process from "node:process";
-import { test } from "node:test";
+import { test, type TestContext } from "node:test";
 
 const SIZES = ["quick", "deep", "release"] as const;
 export type TestSize = typeof SIZES[number];
@@ -25,6 +25,6 @@ export function bySize<T>(quick: T, deep: T, release: T = deep): T {
  * A test that `npm test` skips, because it is slow and catches only rare bugs. The runner selects these tests by the
  * suffix of their titles, so they must not depend on other tests of the file.
  */
-export function deepTest(title: string, run: () => Promise<void> | void): void {
+export function deepTest(title: string, run: (t: TestContext) => Promise<void> | void): void {
   if (TEST_SIZE !== "quick") test(`${title} (deep)`, run);
 }

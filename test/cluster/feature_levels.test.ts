@@ -64,3 +64,14 @@ test("a topic config that older nodes do not know cannot be set below its featur
     await rejects(world.done(broker.alterTopic("orders", { config })), /needs feature level 1/);
   }
 });
+
+test("transactions are unavailable until every node supports them", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap(LIST, OLD);
+  const { broker } = await world.serve("n1", LIST, await world.stop(nodes[1]));
+  await world.done(broker.createTopic("orders"));
+  const writes = [{ topic: "orders", records: [{ record: { key: null, value: null, headers: [] } }] }];
+  const expected = { code: "coordinator_unavailable", message: /needs feature level 1/ };
+  await rejects(world.done(broker.routed.transactions.init("a", { timeoutMs: 1_000, producer: null })), expected);
+  await rejects(world.done(broker.routed.executeTransaction({ writes, groupId: null, acks: [], key: null })), expected);
+});

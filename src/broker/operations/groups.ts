@@ -39,6 +39,7 @@ import type { BrokerNode } from "../broker_node.ts";
 import type { Caller } from "../caller.ts";
 import { firstDenial, internalOperation, onGroup, operation, property, syncOperation } from "./operation.ts";
 import { leaderPartitionStates } from "./topics.ts";
+import { authorizeTransaction } from "./transactions.ts";
 
 export const GROUP_OPERATIONS = {
   prepare: operation({
@@ -142,7 +143,7 @@ export const GROUP_OPERATIONS = {
       options?: Pick<CommitOptions, "owner">,
     ) => node.groups.commitTransactionalOffsets(groupId, member, partitions, transaction, options),
     acl: (caller, [groupId, , , { transactionalId }]) =>
-      caller.authorize("write", "transactional_id", transactionalId) ?? caller.authorize("read", "group", groupId),
+      authorizeTransaction(caller, "write", transactionalId) ?? caller.authorize("read", "group", groupId),
     denied: (error, [, , partitions]) => partitions.map(({ topic, partition }) => ({ topic, partition, error })),
     withOwner: ([groupId, member, partitions, claim], owner) => [groupId, member, partitions, claim, { owner }],
     route: "local",

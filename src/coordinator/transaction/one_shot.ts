@@ -127,6 +127,7 @@ export class OneShotExecutor {
     const isOwn = (state: TransactionState | null | undefined): state is TransactionState =>
       state?.txn.producerId === producer.producerId && state.txn.epoch === producer.epoch;
     const plan = { producer, partitions: appends.map(({ participant }) => participant), spans: spans.flat().length };
+    let isReusable = true;
     try {
       const state = await coordinator.update(
         id,
@@ -145,9 +146,12 @@ export class OneShotExecutor {
         const write = () => this.#write(id, producer, request, appends);
         firsts = await withTimeout(this.#options.clock, TRANSACTION_LIMITS.oneShotTimeoutMs, write);
       } catch (thrown) {
+        const error = asSentinelError(thrown);
+        // Any client can write with this producer id and a higher epoch, which fences all of its later transactions.
+        isReusable = error.code !== "invalid_producer_epoch";
         // If this fails, the timeout or the next coordinator aborts the transaction.
         await decide("abort", []).catch(() => {});
-        throw abortError(asSentinelError(thrown));
+        throw abortError(error);
       }
       const ranges = spans.map((ofWrite) =>
         ofWrite.map((
@@ -160,11 +164,14 @@ export class OneShotExecutor {
       }
       return { isReplay: false, ranges };
     } finally {
-      // The caller can then read its writes or, after an abort, use its leases again.
-      await coordinator.whenCompleted(id, TRANSACTION_LIMITS.oneShotCompletionMsMax);
+      // The caller can then read its writes or, after an abort, use its leases again. A random id that is busy belongs to
+      // an unrelated transaction, which may be waiting for an offline partition.
+      if (request.key !== null || isOwn(coordinator.states.get(id))) {
+        await coordinator.whenCompleted(id, TRANSACTION_LIMITS.oneShotCompletionMsMax);
+      }
       const state = coordinator.states.get(id);
       // A partition cannot have two open transactions of one producer id.
-      if (!isOwn(state) || !isInProgress(state)) this.#release(producer);
+      if (isReusable && (!isOwn(state) || !isInProgress(state))) this.#release(producer);
     }
   }
 

@@ -8,8 +8,10 @@ import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../src/bytes/utf8.ts";
 import { parseLeaseToken } from "../../../src/coordinator/group/lease/types.ts";
 import type { OneShotRequest } from "../../../src/coordinator/transaction/one_shot.ts";
+import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { OperatorFixture } from "../../cluster/operator_fixture.ts";
 import { bySize, deepTest } from "../../test_size.ts";
+import { withLimits } from "./limits_fixture.ts";
 
 const LIST = "a:9092,b:9092,c:9092";
 const SETTINGS = { transactionStateLogNumPartitions: 2 };
@@ -42,9 +44,7 @@ test("executeTransaction reuses one producer id, and remembers a retry key acros
 });
 
 test("executeTransaction limits the idempotency keys that it remembers, but not the transactions without one", async (t) => {
-  const { oneShotKeysMax } = TRANSACTION_LIMITS;
-  Object.assign(TRANSACTION_LIMITS, { oneShotKeysMax: 1 });
-  t.after(() => void Object.assign(TRANSACTION_LIMITS, { oneShotKeysMax }));
+  withLimits(t, { oneShotKeysMax: 1 });
   const world = new OperatorFixture();
   const { broker } = await world.serve("a", null, undefined, { transactionStateLogNumPartitions: 1 });
   const execute = (key: string | null) =>
@@ -59,9 +59,7 @@ test("executeTransaction limits the idempotency keys that it remembers, but not 
 });
 
 test("executeTransaction lets one principal occupy only half of the transactional ids", async (t) => {
-  const { oneShotIdsMax } = TRANSACTION_LIMITS;
-  Object.assign(TRANSACTION_LIMITS, { oneShotIdsMax: 4 });
-  t.after(() => void Object.assign(TRANSACTION_LIMITS, { oneShotIdsMax }));
+  withLimits(t, { oneShotIdsMax: 4 });
   const world = new OperatorFixture();
   const { broker } = await world.serve("a", null, undefined, SETTINGS);
   const burst = Array.from({ length: 16 }, () => broker.executeTransaction(requestOf("b", { owner: "mallory" })));
@@ -69,6 +67,36 @@ test("executeTransaction lets one principal occupy only half of the transactiona
     "reason" in each ? each.reason.code : "ok"
   );
   deepEqual([new Set(results), broker.transactions.stats.ids], [new Set(["ok", "overloaded"]), 2]);
+});
+
+test("executeTransaction replaces a pooled producer id that another client has fenced", async () => {
+  const world = new OperatorFixture();
+  const node = await world.serve("a", null, undefined, SETTINGS);
+  const { broker } = node;
+  const execute = (value: string) => world.done(broker.executeTransaction(requestOf(value)));
+  await execute("a");
+  const { producerId } = (await broker.describeProducers("left", 0))[0]!;
+  const header = { nowMs: 0, producerId, producerEpoch: 30_000, baseSequence: 0 };
+  await world.done(broker.produceBatch("left", 0, buildRecordBatch([recordOf("x").record], header), { acks: "all" }));
+  await rejects(execute("b"), /was aborted/);
+  await execute("c");
+  deepEqual(await world.read(node, "right"), ["a", "c"]);
+});
+
+deepTest("executeTransaction does not wait for the markers of a transaction whose id it drew", async (t) => {
+  withLimits(t, { oneShotIdsMax: 1 });
+  const world = new OperatorFixture();
+  const nodes = Object.values(await world.bootstrap(LIST, SETTINGS)).slice(1);
+  const api = nodes[0]!.broker.routed;
+  await world.done(api.createTopic("right", { assignment: [[3]] }));
+  await world.done(api.executeTransaction(requestOf("a")));
+  world.crash(nodes[2]!);
+  await world.pass(5_000);
+  await rejects(world.done(api.executeTransaction(requestOf("b"))), /was aborted/);
+  let code = "pending";
+  api.executeTransaction(requestOf("c")).catch((error) => code = error.code);
+  await world.pass(1_000);
+  equal(code, "overloaded");
 });
 
 deepTest("executeTransaction aborts if one partition is unavailable, and hides the records of the others", async () => {

@@ -2,6 +2,7 @@ import { deepEqual, equal, notEqual, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers";
 import type { TxnOutcome, TxnProducer } from "../../../src/base/transaction.ts";
+import { TRANSACTION_LIMITS } from "../../../src/base/transaction_limits.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import {
   ended,
@@ -11,9 +12,12 @@ import {
 } from "../../../src/coordinator/transaction/transaction_state.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { markerOutcome } from "../../../src/records/transaction_marker.ts";
-import { openBroker } from "../../broker/broker_fixture.ts";
+import { allowAll } from "../../../src/security/authorizer.ts";
+import { openBroker, values } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
+import { appendToReplica, OrdersHook } from "../../storage/transaction_fixture.ts";
+import { withLimits } from "./limits_fixture.ts";
 
 const TIMEOUT_MS = 60_000;
 
@@ -156,4 +160,50 @@ test("the producer id is rotated at the last epoch, and a retry learns the new o
   deepEqual([state.producer, state.txn.producerId], [{ producerId: 9n, epoch: 0 }, 1n]);
   equal(ended(state, commit, context), state);
   notEqual(initialized(empty, { timeoutMs: 1, producer }, context).producer.producerId, 1n);
+});
+
+test("TxnOffsetCommit cannot use the transactional id of a one-shot transaction", async (t) => {
+  withLimits(t, { oneShotIdsMax: 1 });
+  await using opened = await open();
+  const broker = opened.broker.forCaller(allowAll({ kind: "anonymous" }));
+  const writes = [{ topic: "t", records: [{ record: { key: null, value: null, headers: [] }, partition: 0 }] }];
+  await broker.executeTransaction({ writes, groupId: null, acks: [], key: null });
+  const { producerId, epoch } = (await broker.describeProducers("t", 0))[0]!;
+  const [outcome] = await broker.groups.commitTransactionalOffsets(
+    "g",
+    { memberId: "", instanceId: null, generation: -1 },
+    [{ topic: "t", partition: 0, offset: 1, leaderEpoch: -1, metadata: "" }],
+    { transactionalId: "\0one-shot-0", producerId, epoch, adds: true },
+  );
+  deepEqual([outcome!.error, await broker.transactions.list({})], ["invalid_request", []]);
+});
+
+test("at the limit, a new id evicts only an id of its owner that has been idle for an hour", async (t) => {
+  withLimits(t, { idsMax: 5 });
+  await using opened = await openBroker({ transactionStateLogNumPartitions: 1 });
+  const { broker: { transactions }, clock } = opened;
+  const create = (id: string) => transactions.init(id, { timeoutMs: TIMEOUT_MS, producer: null, owner: id[0]! });
+  await transactions.findCoordinator("a1");
+  await until(() => transactions.list({}).then(() => true, () => false));
+  await create("b1");
+  const [busy] = [await create("a1"), await create("a2")];
+  await rejects(create("a3"), { code: "overloaded" });
+  clock.advance(TRANSACTION_LIMITS.idIdleMsMin);
+  await transactions.addGroup("a1", busy, "g");
+  await create("a3");
+  deepEqual((await transactions.list({})).map(({ transactionalId }) => transactionalId).sort(), ["a1", "a3", "b1"]);
+  await rejects(create("a4"), { code: "overloaded" });
+});
+
+test("a transaction that no coordinator knows can be aborted in its partition", async () => {
+  const hook = new OrdersHook();
+  await using opened = await openBroker({ commitPolicyOf: hook.commitPolicyOf });
+  const { broker } = opened;
+  await broker.createTopic("orders", { partitions: 1 });
+  await appendToReplica(hook.replica, "a 7:x b");
+  deepEqual(await values(broker, "orders"), ["a"]);
+  const abort = (epoch: number) => broker.transactions.abortInPartition("orders", 0, { producerId: 7n, epoch });
+  await rejects(abort(-1), { code: "invalid_producer_epoch" });
+  await abort(0);
+  deepEqual(await values(broker, "orders"), ["a", "b"]);
 });
