@@ -264,6 +264,8 @@ export const LIMITS = {
   /** Array items per Kafka message. A one-byte item can decode to an object of dozens of bytes. */
   schemaItemsMax: 1_000_000,
 
+  /** HTTP: fetches with only aborted records or gaps that one read skips. It then returns an empty page. */
+  httpEmptyFetchesMax: 64,
   /** HTTP: records per produce request, advertised in GET /v1/limits. Log shippers send thousands of short records. */
   httpRecordsMax: 10_000,
   /**
@@ -570,6 +572,8 @@ export const LIMITS = {
   eventLoopCheckMs: 100,
   /** Lag entries per request for which the time lag is also computed. Each may require a log read. */
   groupLagReadsMax: 1_000,
+  /** How far such a read looks for a record behind transaction markers and aborted records. */
+  groupLagScanBytes: 64 * KIB,
   /** Keys per compaction pass, about 28 bytes each plus the key. Remaining keys are left for the next pass. */
   compactionKeysMax: 2_000_000,
   /** Total size of those keys. At least the maximum batch size, so that any key fits in an empty offset map. */

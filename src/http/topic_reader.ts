@@ -4,6 +4,7 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { FetchedPartition, PendingFetch, StartOffset } from "../partitions/types.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { contentBytes, FetchedRecords, type PageRecord } from "./fetched_records.ts";
@@ -109,17 +110,20 @@ export class TopicReader {
     const clock = this.#app.clock;
     const deadlineMs = clock.monotonicMs() + options.waitMs;
     let leftMs = options.waitMs;
-    let clamps = 0;
+    let [clamps, emptyFetches] = [0, 0];
     while (true) {
       const parts = await this.#fetch(options.maxBytes, leftMs);
       if (options.clamp && clamps++ < CLAMPS_MAX && this.#clampAll(parts)) continue;
       const before = this.positions();
       const page = await this.#buildPage(parts, options);
       if (page.records.length > 0 || this.#cancelled) return page;
-      leftMs = deadlineMs - clock.monotonicMs();
-      // Keep waiting only if the fetch returned early because of empty batches or newly added partitions.
+      leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+      // Keep waiting only if the fetch returned early because of batches without records or newly added partitions.
       const hasMoved = this.positions().some((position, index) => position !== before[index]);
-      if (leftMs <= 0 || (!hasMoved && !this.#addPartitions())) return page;
+      if (leftMs > 0 && (hasMoved || this.#addPartitions())) continue;
+      // An empty page looks like the end of the topic, so aborted records are skipped even if the read may not wait.
+      const isBehind = [...page.tails].some(([partition, tail]) => this.position(partition) < tail);
+      if (!hasMoved || !isBehind || ++emptyFetches >= LIMITS.httpEmptyFetchesMax) return page;
     }
   }
 

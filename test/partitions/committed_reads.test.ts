@@ -1,19 +1,27 @@
 /** Verifies that every reader of a broker stops at the last stable offset and never sees an aborted record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { webPlatform } from "../../adapters/web/platform.ts";
+import { LIMITS } from "../../src/base/limits.ts";
 import type { Broker } from "../../src/broker/broker.ts";
+import { HttpClient } from "../../src/client/http/http_client.ts";
+import { jsonCodec } from "../../src/client/http/json_codec.ts";
+import type { ClientPlatform } from "../../src/client/http/transport.ts";
 import type { Replica } from "../../src/cluster/replica.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import type { FetchRequest } from "../../src/partitions/types.ts";
+import { SENTINEL_FILE } from "../../src/protocols/grpc/sentinel_proto.ts";
 import { KAFKA_ERRORS } from "../../src/protocols/kafka/wire/error_codes.ts";
 import { deleteRecordsApi } from "../../src/protocols/kafka/wire/messages/delete_records.ts";
 import { fetchApi } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { listOffsetsApi } from "../../src/protocols/kafka/wire/messages/list_offsets.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { fetchOne, openBroker, values, valuesOf } from "../broker/broker_fixture.ts";
-import { jobsOf, TestQueue, until } from "../coordinator/group/lease/queue_fixture.ts";
+import { fetchOne, openBroker, type OpenedBroker, values, valuesOf } from "../broker/broker_fixture.ts";
+import { openBroker as openCli } from "../cli/cli_run.ts";
+import { DEAD, jobsOf, TestQueue, until } from "../coordinator/group/lease/queue_fixture.ts";
 import { requestContext } from "../http/request_context.ts";
 import type { Json } from "../http/test_app.ts";
+import { openGrpc, SENTINEL } from "../protocols/grpc/grpc_fixture.ts";
 import { openKafka } from "../protocols/kafka/kafka_fixture.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { appendToReplica, OrdersHook } from "../storage/transaction_fixture.ts";
@@ -35,6 +43,17 @@ async function ordersWith(broker: Broker, steps: string, config: Record<string, 
 function startFetch(broker: Broker, offset: number, request: Partial<FetchRequest> = {}) {
   const partitions = [{ topic: "orders", partition: 0, offset, maxBytes: 10_000 }];
   return broker.fetch({ partitions, minBytes: 1, waitMs: 10_000, maxBytes: 10_000, ...request }).result;
+}
+
+/** An HTTP client of the broker. */
+function httpOf({ broker, clock }: OpenedBroker) {
+  const { random, compression } = currentPlatform({ memory: true });
+  const app = createHttpApp({ broker: broker.routed, clock, random, compression, onInternalError: () => {} });
+  const fetch = (url: string, init: RequestInit = {}): Promise<Response> => {
+    const request = new Request(url, init);
+    return app.handle(request, requestContext(request, () => {}));
+  };
+  return { fetch, get: (path: string, headers = {}) => fetch(`http://localhost/v1/topics/orders${path}`, { headers }) };
 }
 
 test("a committed fetch waits at the last stable offset until the marker is committed", async () => {
@@ -107,14 +126,8 @@ test("DeleteRecords waits for an open transaction, and fails with REQUEST_TIMED_
 
 test("HTTP reads, searches and topic descriptions use the last stable offset", async () => {
   await using opened = await openBroker(HOOKS);
-  const { broker, clock } = opened;
-  const replica = await ordersWith(broker, HISTORY);
-  const { random, compression } = currentPlatform({ memory: true });
-  const app = createHttpApp({ broker: broker.routed, clock, random, compression, onInternalError: () => {} });
-  const get = (path: string): Promise<Response> => {
-    const request = new Request(`http://localhost/v1/topics/orders${path}`);
-    return app.handle(request, requestContext(request, () => {}));
-  };
+  const replica = await ordersWith(opened.broker, HISTORY);
+  const { get } = httpOf(opened);
   const json = async (path: string): Promise<Json> => await (await get(path)).json();
   const textOf = ({ records }: Json): string => records.map(({ value }: Json) => value).join("");
   const page = await json("/partitions/0/records");
@@ -182,3 +195,97 @@ test("tiered storage: an open transaction delays uploads, and aborted records st
   const [uncommitted] = await fixture.done(startFetch(fixture.broker, 1, { isolation: "uncommitted" }));
   assert.equal(valuesOf(uncommitted!)[0], "y");
 });
+
+test("an HTTP read continues past aborted records, because an empty page looks like the end of the topic", async () => {
+  await using opened = await openBroker(HOOKS);
+  await ordersWith(opened.broker, "7:x 7:y 7:abort a");
+  const { get } = httpOf(opened);
+  for (const path of ["/records", "/partitions/0/records"]) {
+    const { records } = await (await get(`${path}?maxBytes=1`)).json();
+    assert.deepEqual(records.map(({ value }: Json) => value), ["a"]);
+  }
+  const events = await (await get("/records?maxBytes=1&wait=0", { accept: "text/event-stream" })).text();
+  assert.deepEqual(events.match(/"value":"\w"/g), ['"value":"a"']);
+});
+
+test("consume without follow continues after an empty page that has advanced its cursor", async (t) => {
+  const { httpEmptyFetchesMax } = LIMITS;
+  Object.assign(LIMITS, { httpEmptyFetchesMax: 2 });
+  t.after(() => void Object.assign(LIMITS, { httpEmptyFetchesMax }));
+  await using opened = await openBroker(HOOKS);
+  await ordersWith(opened.broker, "7:x 7:x 7:x 7:x 7:abort a");
+  const { fetch, get } = httpOf(opened);
+  assert.deepEqual((await (await get("/records?maxBytes=1")).json()).records, []);
+  const platform: ClientPlatform = { ...webPlatform, fetch: (url, init) => fetch(`${url}&maxBytes=1`, init as never) };
+  const client = new HttpClient("http://localhost", {}, jsonCodec, platform);
+  const records = await Array.fromAsync(client.consume("orders", { follow: false }));
+  assert.deepEqual(records.map((record) => record.text()), ["a"]);
+});
+
+test("gRPC Consume returns committed records, and ends at the last stable offset", async () => {
+  await using opened = await openBroker(HOOKS);
+  await ordersWith(opened.broker, HISTORY);
+  const { Consume } = SENTINEL_FILE.service.methods;
+  const grpc = openGrpc({ view: opened.broker.routed });
+  const { replies, status } = await grpc.call(`${SENTINEL}Consume`, Consume, { topic: "orders" });
+  assert.deepEqual(replies.map(({ value }) => new TextDecoder().decode(value)), ["a", "b"]);
+  assert.match(status, /^(0|OK)/);
+});
+
+test("consume --group prints committed records, and commits past markers and aborted records", async () => {
+  await using opened = await openBroker({ ...HOOKS, groupInitialRebalanceDelayMs: 0 });
+  const { broker } = opened;
+  const replica = await ordersWith(broker, HISTORY);
+  const { run, close } = await openCli(broker.routed as never);
+  const consume = async () => {
+    const { out, errors, code } = await run(["consume", "orders", "--group", "g", "--from-beginning", "--raw"]);
+    assert.equal(code, 0, errors);
+    return [out, (await broker.groups.fetchOffsets("g", null)).offsets[0]?.committed?.offset];
+  };
+  try {
+    assert.deepEqual(await consume(), ["a\nb\n", 5]);
+    await appendToReplica(replica, "7:commit");
+    assert.deepEqual(await consume(), ["c\nd\n", 8]);
+    await appendToReplica(replica, "7:x 7:abort");
+    assert.deepEqual(await consume(), ["", 10]);
+  } finally {
+    await close();
+  }
+});
+
+test("the time lag is 0 for a group that has only markers and aborted records left", async () => {
+  await using opened = await openBroker(HOOKS);
+  const { broker, clock } = opened;
+  await broker.createTopic("orders", { partitions: 1 });
+  const append = async (steps: string): Promise<void> => {
+    await appendToReplica(hook.replica, steps, clock.nowMs());
+    clock.advance(1_000);
+  };
+  // Most Kafka clients commit the offset after their last record, which is that of the marker.
+  const lag = { groupId: "g", topic: "orders", partition: 0, offset: 1, end: 2, lag: 1, advancedMs: 0 };
+  const lagMs = async () => (await broker.groups.lagsMs([lag]))[0];
+  await append("7:a 7:commit");
+  assert.deepEqual([await lagMs(), await lagMs()], [0, 0]);
+  await append("7:x");
+  assert.equal(await lagMs(), 1_000);
+  await append("7:abort");
+  assert.equal(await lagMs(), 0);
+  await append("7:b 7:commit");
+  assert.equal(await lagMs(), 1_000);
+});
+
+for (const ordering of ["none", "key", "partition"] as const) {
+  test(`a drained queue with ordering ${ordering} has no depth or lag, and dead-letters no aborted job`, async () => {
+    await using opened = await openBroker(HOOKS);
+    const { broker } = opened;
+    const replica = await ordersWith(broker, "7:a 8:x 8:abort 7:b 7:commit");
+    const queue = new TestQueue(broker.routed);
+    await queue.configure({ ordering });
+    for (const lease of await queue.acquire()) await queue.nack(lease, { isDead: true });
+    await queue.whenDeadLettered(2);
+    assert.deepEqual(await values(broker, DEAD), ["a", "b"]);
+    await appendToReplica(replica, "8:y 8:abort");
+    assert.deepEqual([await queue.acquire(), await queue.depth()], [[], { dead: 2 }]);
+    assert.deepEqual([...broker.groups.ownLags()].map(({ offset, lag }) => [offset, lag]), [[7, 0]]);
+  });
+}

@@ -78,9 +78,11 @@ export async function* consumePages(
       }
       isFirst = false;
       hasResponded = true;
+      // A page is also empty if the broker has stopped in a long run of aborted records.
+      const hasMoved = page.cursor !== cursor;
       cursor = page.cursor;
       if (page.records.length > 0) yield page;
-      else if (!follow) return;
+      else if (!follow && !hasMoved) return;
     }
   } finally {
     pages.close();

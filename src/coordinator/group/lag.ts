@@ -11,12 +11,18 @@ import type { GroupLag } from "./groups_api.ts";
 /** The number of cached offset timestamps per partition. Each consuming group needs about one. */
 const CACHED_OFFSETS_MAX = 64;
 
-/** Looks up the time of a group's first uncommitted record, using the max timestamp of its batch. */
+/** The time of the first record at or after an offset, or the high watermark up to which there is no such record. */
+type FirstRecord = { readonly timestamp: TimestampMs } | { readonly noneBelow: Offset };
+
+/**
+ * Looks up the time of a group's first uncommitted record, using the max timestamp of its batch. Transaction markers and
+ * aborted records do not count, because most clients never commit past those at the end of a partition.
+ */
 export class TimeLag {
   readonly #topics: TopicRegistry;
   readonly #clock: Clock;
   /** Caches timestamps, because the same offset is looked up repeatedly while a group is stalled. */
-  readonly #timestampCache = new WeakMap<Replica, Map<Offset, TimestampMs>>();
+  readonly #timestampCache = new WeakMap<Replica, Map<Offset, FirstRecord>>();
 
   constructor(topics: TopicRegistry, clock: Clock) {
     this.#topics = topics;
@@ -34,34 +40,54 @@ export class TimeLag {
         continue;
       }
       const first = Math.max(offset, replica.startOffset);
-      let timestamp = this.#timestampCache.get(replica)?.get(first) ?? null;
-      if (timestamp === null && readsLeft > 0) {
+      let record = this.#timestampCache.get(replica)?.get(first) ?? null;
+      if (record !== null && "noneBelow" in record && record.noneBelow !== replica.visibleHighWatermark) record = null;
+      if (record === null && readsLeft > 0) {
         readsLeft -= 1;
-        timestamp = await this.#read(replica, first);
+        record = await this.#read(replica, first);
       }
-      found.push(timestamp === null ? null : Math.max(0, this.#clock.nowMs() - timestamp));
+      found.push(record && ("noneBelow" in record ? 0 : Math.max(0, this.#clock.nowMs() - record.timestamp)));
     }
     return found;
   }
 
   /** Returns null if the partition is unreadable or the batch has no timestamp. */
-  async #read(replica: Replica, offset: Offset): Promise<TimestampMs | null> {
+  async #read(replica: Replica, offset: Offset): Promise<FirstRecord | null> {
     // Metrics must not block on the object store, because operators rely on them to detect its outages.
-    if (replica.remote && offset < replica.remote.localStartOffset) return replica.remote.timestampNear(offset);
+    if (replica.remote && offset < replica.remote.localStartOffset) {
+      const timestamp = replica.remote.timestampNear(offset);
+      return timestamp === null ? null : { timestamp };
+    }
     try {
-      const [batch] = await readVisible(replica, offset, 1);
-      if (batch === undefined || batch.maxTimestamp < 0) return null;
-      let cache = this.#timestampCache.get(replica);
-      if (cache === undefined || cache.size >= CACHED_OFFSETS_MAX) {
-        cache = new Map();
-        this.#timestampCache.set(replica, cache);
+      let [batch] = await readVisible(replica, offset, 1);
+      const { visibleHighWatermark: end, visibleLastStableOffset: lastStable } = replica;
+      if (batch?.isTransactional && offset < lastStable) {
+        const scope = { isolation: "committed", omittedBytes: 0 } as const;
+        const batches = await readVisible(replica, offset, LIMITS.groupLagScanBytes, scope);
+        const next = batches.at(-1)?.endOffset ?? offset;
+        batch = batches.find(({ isControl, recordCount }) => !isControl && recordCount > 0);
+        if (batch === undefined && next >= end) return this.#cache(replica, offset, { noneBelow: end });
+        // The scan has ended at an open transaction or at its limit.
+        batch ??= (await readVisible(replica, next, 1))[0];
       }
-      cache.set(offset, batch.maxTimestamp);
-      return batch.maxTimestamp;
+      if (batch === undefined || batch.maxTimestamp < 0) return null;
+      const record = { timestamp: batch.maxTimestamp };
+      // The batch of an open transaction can still be aborted.
+      return batch.isTransactional && batch.endOffset > lastStable ? record : this.#cache(replica, offset, record);
     } catch {
       // The partition is offline, or the offset was trimmed concurrently. Both are reported separately.
       return null;
     }
+  }
+
+  #cache(replica: Replica, offset: Offset, record: FirstRecord): FirstRecord {
+    let cache = this.#timestampCache.get(replica);
+    if (cache === undefined || cache.size >= CACHED_OFFSETS_MAX) {
+      cache = new Map();
+      this.#timestampCache.set(replica, cache);
+    }
+    cache.set(offset, record);
+    return record;
   }
 }
 
