@@ -169,7 +169,7 @@ class Workload {
         const record = topic === "jobs" ? { value, delayMs: 100 * (values.length % 30) } : { key: value, value };
         await this.#deployment.http("POST", `topics/${topic}/records`, [record]);
         values.push(value);
-        await pause(150);
+        await pause(400);
       }
     }));
   }
