@@ -163,9 +163,13 @@ export class ResumeWorld extends SimulatedRun {
     } else if (live.length >= 3) return;
     else if (action === "overlap") this.#start(new Volume(), flags);
     else if (action === "restore") this.#start(new Volume(), { restore: true });
-    else if (this.#disks.length > 0) {
-      this.#start(this.#disks.splice(random.between(0, this.#disks.length - 1), 1)[0]!, flags);
-    }
+    else this.#startOnOldDisk(flags);
+  }
+
+  /** Most disks are those of failed startups, so this picks among the ones that have served clients. */
+  #startOnOldDisk(flags: Partial<Settings>): void {
+    const used = this.#disks.filter((disk) => this.#containers.some((each) => each.volume === disk && each.isChecked));
+    if (used.length > 0) this.#start(this.#disks.splice(this.#disks.indexOf(this.#random.pick(used)), 1)[0]!, flags);
   }
 
   #reconnect(container: Container): void {
