@@ -138,7 +138,7 @@ export class Ownership {
       const owner = await this.#tier.retry(() => this.#object.load(), attemptsMax);
       if (this.#local !== null && this.#local.holder === owner?.holder) {
         this.isAcquiring = true;
-        // Reopening it again confirms the ownership, and drops a handover request that is addressed to nobody.
+        // Reopening it again confirms the ownership, and drops a handover request that the previous process left.
         await this.#reopen(this.#local);
         return false;
       }
@@ -217,7 +217,7 @@ export class Ownership {
       const owner = await this.#tier.retry(() =>
         this.#update((owner) => {
           if (!isUnchanged(owner) || owner.handover?.closesWithinMs != null) return owner;
-          // Without the withdrawal, an owner that was only unreachable would later hand over to nobody.
+          // Without the withdrawal, an owner that was only unreachable would later shut down without a successor.
           if (isLate) return owner.handover === null ? owner : { ...owner, handover: null };
           return owner.handover?.proof === proof ? owner : { ...owner, handover: { proof, closesWithinMs: null } };
         })

@@ -329,8 +329,12 @@ async function checkResumeTime(deployment: Deployment): Promise<string> {
   const medians: number[] = [];
   let written = 0;
   for (const sizeBytes of [10_000_000, 5_000_000_000]) {
-    for (; written < sizeBytes; written += value.length) await deployment.http("POST", "topics/large/raw", value);
-    await deployment.cli(["backup", "status", "--wait", `--timeout-ms=${HANG_MS_MAX}`]);
+    while (written < sizeBytes) {
+      await deployment.http("POST", "topics/large/raw", value);
+      written += value.length;
+      // Producing is faster than uploading, and one wait for the entire backlog could time out.
+      if (written === sizeBytes || written % 250_000_000 === 0) await deployment.cli(["backup", "status", "--wait"]);
+    }
     const durations: number[] = [];
     for (let round = 0; round < 5; round += 1) {
       await deployment.stop();

@@ -254,7 +254,8 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
   async "startup rejects a store that ignores conditional writes, and reports wrong credentials"(fixture) {
     const environment = { ...fixture.environment, AWS_SECRET_ACCESS_KEY: "wrong" };
     await assert.rejects(fixture.spawn("data", { environment }).ready(), /403 SignatureDoesNotMatch/);
-    fixture.proxy.rule = async () => ({ status: 200, headers: { etag: '"1"' }, body: new Uint8Array() });
+    fixture.proxy.rule = async (line, pass) =>
+      line.startsWith("PUT") ? { status: 200, headers: { etag: '"1"' }, body: new Uint8Array() } : await pass();
     await assert.rejects(fixture.spawn().ready(), /2 of 2 writes with the same If-None-Match succeeded/);
   },
 

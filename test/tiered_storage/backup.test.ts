@@ -326,7 +326,7 @@ deepTest("a backup is rewritten when compaction has removed a tombstone that it 
   }
   assert.equal(await fixture.values("earliest", "table"), "xyz");
   await fixture.uploadAll();
-  await fixture.restore();
+  await fixture.restore({ segmentBytesMin: 100 });
   assert.equal(await fixture.values("earliest", "table"), "xyz");
 });
 

@@ -52,7 +52,7 @@ export class Ledger {
     const values = new Set<string>();
     for (const { topic, offset, value } of found) {
       if (value === null) continue;
-      if (!this.sent.has(value)) throw violation(`${topic} has ${value} at ${offset}, which nobody sent`);
+      if (!this.sent.has(value)) throw violation(`${topic} has ${value} at ${offset}, which no client sent`);
       if (values.has(value)) throw violation(`${topic} has ${value} twice`);
       values.add(value);
     }
