@@ -13,9 +13,11 @@ export const CONSUMER_LIMITS = {
   regexCharsMax: 4_096,
   /** That length times the pattern's counted repetitions. It bounds the compile time, which cannot be interrupted. */
   regexExpandedCharsMax: 50_000,
+  /** Unicode classes such as `\pL` in a pattern. Each expands to hundreds of ranges. */
+  regexUnicodeClassesMax: 32,
   /** Instructions of a compiled pattern. Matching one topic name takes time proportional to this. */
   regexProgramSizeMax: 5_000,
-  /** Instructions times characters matched before yielding to the event loop: a few milliseconds at worst. */
+  /** Instructions times characters matched before yielding to the event loop. One name is never split. */
   regexStepsPerTurnMax: 50_000,
   /** Patterns that are being matched at once. Each may hold 8 MiB of automaton states. */
   regexScansMax: 16,

@@ -2,6 +2,9 @@
  * Resolves regex subscriptions to topic names. Results are cached by pattern, and only the topics that have changed since
  * are matched again. Compiled patterns are not cached, because each can hold megabytes of automaton states.
  *
+ * One compilation or match can block the event loop for 100 ms or more. All scans therefore take turns, and each turn is
+ * followed by an equally long pause, so that patterns use at most half of the node's time.
+ *
  * Internal topics never match, as with Kafka's default of `exclude.internal.topics`.
  */
 import { SentinelError } from "../../../base/errors.ts";
@@ -43,6 +46,10 @@ export class TopicPatterns {
   readonly #cache = new Map<string, CacheEntry>();
   readonly #visible = new WeakMap<TopicViewer, Visible>();
   readonly #scans = new FairShare(CONSUMER_LIMITS.regexScansMax, "regex subscriptions that are being resolved");
+  /** Resolves when all queued turns have ended. Each scan queues one at a time. */
+  #turns: Promise<unknown> = Promise.resolve();
+  /** When the pause after the latest turn ends, on the monotonic clock. */
+  #nextTurnMs = -Infinity;
 
   constructor(options: TopicPatternsOptions) {
     this.#options = options;
@@ -74,20 +81,24 @@ export class TopicPatterns {
   }
 
   async #scan(source: string, entry: CacheEntry, owner: Owner): Promise<void> {
-    const { topics, clock } = this.#options;
+    const { topics } = this.#options;
     try {
-      const pattern = await this.#compile(source);
+      const pattern = await this.#inTurn(() => this.#compile(source));
       const { changed } = entry;
       entry.changed = new Set();
       const matches = changed === null ? [] : entry.matches.filter((name) => !changed.has(name));
-      let steps = 0;
-      for (const name of changed ?? topics.names()) {
-        if (topics.get(name) === undefined || isInternalTopic(name)) continue;
-        if (pattern.matches(name)) matches.push(name);
-        steps += pattern.programSize * name.length;
-        if (steps < CONSUMER_LIMITS.regexStepsPerTurnMax) continue;
-        steps = 0;
-        await new Promise<void>((resolve) => void clock.after(0, resolve));
+      const names = [...changed ?? topics.names()];
+      const matchSome = (): void => {
+        for (let steps = 0; names.length > 0 && steps < CONSUMER_LIMITS.regexStepsPerTurnMax;) {
+          const name = names.pop()!;
+          if (topics.get(name) === undefined || isInternalTopic(name)) continue;
+          if (pattern.matches(name)) matches.push(name);
+          steps += pattern.programSize * name.length;
+        }
+      };
+      while (names.length > 0) {
+        await this.#inTurn(matchSome);
+        if (names.length > 0) await this.#sleep(0);
       }
       entry.matches = matches.sort();
       this.#evict();
@@ -98,6 +109,27 @@ export class TopicPatterns {
       entry.scan = null;
       this.#scans.release(owner);
     }
+  }
+
+  #inTurn<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    const { clock } = this.#options;
+    const result = this.#turns.then(async () => {
+      const pauseMs = this.#nextTurnMs - clock.monotonicMs();
+      if (pauseMs > 0) await this.#sleep(pauseMs);
+      const startMs = clock.monotonicMs();
+      try {
+        return await work();
+      } finally {
+        const endMs = clock.monotonicMs();
+        this.#nextTurnMs = endMs + (endMs - startMs);
+      }
+    });
+    this.#turns = result.then(() => {}, () => {});
+    return result;
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => void this.#options.clock.after(delayMs, resolve));
   }
 
   async #compile(source: string): Promise<Pattern> {
@@ -147,6 +179,11 @@ function checkCompileCost(source: string): void {
   // Folding the case of a Unicode class visits each of its code points.
   if (/\(\?[a-zA-Z-]*i/.test(source) && /\\[pP]|\\x\{|[^ -~]/.test(source)) {
     throw invalidPattern(source, "the flag i cannot be combined with Unicode classes. Topic names are ASCII");
+  }
+  const classes = source.match(/\\[pP]/g)?.length ?? 0;
+  if (classes > CONSUMER_LIMITS.regexUnicodeClassesMax) {
+    const reason = `it has ${classes} Unicode classes, and the limit is ${CONSUMER_LIMITS.regexUnicodeClassesMax}`;
+    throw invalidPattern(source, `${reason}. Topic names are ASCII, so use a class such as [a-zA-Z]`);
   }
   // Counted repetitions are compiled by copying. Only those of groups can nest, and RE2 limits their product to 1,000.
   let ofGroups = 1;

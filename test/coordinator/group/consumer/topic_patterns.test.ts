@@ -55,11 +55,12 @@ test("TopicPatterns rejects invalid and expensive patterns, most of them without
   const { state, resolve } = open([]);
   const error = { code: "invalid_regular_expression" };
   const nested = `((${"a".repeat(60)})\\Q\\E{30})\\Q\\E{30}`;
-  for (const source of ["a".repeat(5_000), `(${"ab".repeat(50)}){1000}`, nested, "(?i)\\pL"]) {
+  for (const source of ["a".repeat(5_000), `(${"ab".repeat(50)}){1000}`, nested, "(?i)\\pL", `[${"\\pL".repeat(1_000)}]`]) {
     await rejects(resolve(source), error);
   }
   equal(state.compiles, 0);
   for (const source of ["(a", "(a)\\1", "a{1000}".repeat(6)]) await rejects(resolve(source), error);
+  deepEqual(await resolve("\\p{L}+-\\p{N}+"), []);
   deepEqual(await resolve("(?i)tenant-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\\.[a-z]{1,50}"), []);
 });
 
@@ -76,4 +77,35 @@ test("TopicPatterns does not backtrack, yields during a long scan, and limits th
     patterns.resolve("z", null, "bob"),
     ...scans,
   ]);
+});
+
+test("TopicPatterns leaves the event loop idle for as long as each compilation or match has blocked it", async () => {
+  const events: string[] = [];
+  let nowMs = 0;
+  const block = (event: string): boolean => {
+    events.push(event);
+    nowMs += 100;
+    return true;
+  };
+  const patterns = new TopicPatterns({
+    topics: { names: () => ["t"], get: () => ({}) },
+    regex: {
+      compile(source) {
+        block(`compile ${source}`);
+        return Promise.resolve({ programSize: 1, matches: () => block(`match ${source}`) });
+      },
+    },
+    clock: Object.assign(new ManualClock(), {
+      monotonicMs: () => nowMs,
+      after(delayMs: number, run: () => void) {
+        events.push(`idle ${delayMs}`);
+        nowMs += delayMs;
+        run();
+        return () => {};
+      },
+    }),
+    aclVersion: () => 0,
+  });
+  deepEqual(await Promise.all(["a", "b"].map((source) => patterns.resolve(source, null, "eve"))), [["t"], ["t"]]);
+  deepEqual(events, ["compile a", "idle 100", "compile b", "idle 100", "match a", "idle 100", "match b"]);
 });
