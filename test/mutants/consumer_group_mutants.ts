@@ -49,11 +49,11 @@ export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
   ].map((each) => ({ ...each, isSimulated: true })),
   mutant("consumer group: owners built during the replay", "test/coordinator/group/consumer/consumer_group.test.ts", [
     `${FOLDER}/consumer_group.ts`,
-    `    if (record.type === "consumerGroup") replayed.epoch`,
+    `    if (record.type === "consumerGroup") {`,
     `    if (record.type === "consumerAssignment" && record.value !== null) {
       const taken = [...replayed.assignments].flatMap(([id, each]) => id !== record.memberId && each ? ownedBy(each) : []);
       if (ownedBy(record.value).some((key) => taken.includes(key))) return;
     }
-    if (record.type === "consumerGroup") replayed.epoch`,
+    if (record.type === "consumerGroup") {`,
   ]),
 ];

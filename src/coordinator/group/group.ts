@@ -176,7 +176,7 @@ export class Group {
 
   /** Handles a valid ConsumerGroupHeartbeat. A join converts a classic group. */
   consumerHeartbeat(request: ConsumerHeartbeat, matches: RegexMatches | null, requestId: RequestId, now: Now): void {
-    const failure = request.memberEpoch === JOIN_EPOCH ? this.#becomeConsumer(now) : null;
+    const failure = request.memberEpoch === JOIN_EPOCH ? this.#admitConsumer(request, matches, now) : null;
     const group = this.consumerGroup;
     if (failure === null && group !== null) group.consumerHeartbeat(request, matches, requestId, now);
     else this.#effects.reply(requestId, failure ?? heartbeatFailure("unknown_member"));
@@ -346,27 +346,35 @@ export class Group {
 
   // -- Group types --------------------------------------------------------------------------------------------------
 
-  /** Returns null if the group is a consumer group afterwards, and otherwise the response to the joining member. */
-  #becomeConsumer(now: Now): ConsumerHeartbeatResult | null {
+  /** Returns null if the member may join, and converts a classic group only then. Otherwise returns the response. */
+  #admitConsumer(request: ConsumerHeartbeat, matches: RegexMatches | null, now: Now): ConsumerHeartbeatResult | null {
     const classic = this.#membership;
     const group = `Group ${JSON.stringify(this.groupId.slice(0, 100))}`;
     if (this.state === "Dead") return heartbeatFailure("coordinator_unavailable", `${group} is being deleted`);
     if (this.leases.hasSettings || this.leases.isHeld(now)) {
       return heartbeatFailure("unknown_group", `${group} is a queue of HTTP workers. Use another group.id`);
     }
-    if (!(classic instanceof ClassicGroup)) return null;
+    const checkJoin = (joined: ConsumerGroup): ConsumerHeartbeatResult | null => {
+      const rejection = joined.checkJoin(request, matches);
+      return rejection && heartbeatFailure(rejection.error, rejection.message);
+    };
+    if (!(classic instanceof ClassicGroup)) return checkJoin(this.consumerGroup!);
     const stored = classic.snapshot(now);
     const members = classic.memberCount > 0 && this.#settings.groupConsumerMigrationPolicy === "disabled"
       ? "group.consumer.migration.policy is disabled"
-      : stored && convertMembers(stored, this.#environment);
+      : stored && convertMembers(this.groupId, stored, this.#environment);
     if (members === null) return heartbeatFailure("coordinator_loading", `${group} is converted after its rebalance`);
     if (typeof members === "string") {
       const message = `${group} is a classic group and cannot be converted online, because ${members}. Stop its ` +
         "members first, or use group.protocol=classic";
       return heartbeatFailure("unknown_group", message);
     }
-    const converted = this.#membership = this.#newConsumerGroup();
-    converted.create(classic.generation, members, classic.isUnused ? [] : classic.beginDelete(now), now);
+    const converted = this.#newConsumerGroup();
+    converted.create(classic.generation, members, now);
+    const failure = checkJoin(converted);
+    if (failure !== null) return failure;
+    this.#membership = converted;
+    converted.store(classic.isUnused ? [] : classic.beginDelete(now));
     return null;
   }
 

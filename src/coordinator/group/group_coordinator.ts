@@ -35,9 +35,9 @@ const FORMAT: InternalFormat<OwnedGroupRecord> = {
     ...encodeGroupRecord(record),
     headers: record.chargedTo === undefined ? [] : [{ key: OWNER_HEADER, value: encodeUtf8(record.chargedTo) }],
   }),
-  decode: ({ key, value, headers }) => {
+  decode: ({ key, value, headers, timestamp }) => {
     if (key === null) return { invalidReason: "The record has no key" };
-    const record = decodeGroupRecord(key, value);
+    const record = decodeGroupRecord(key, value, timestamp);
     const owner = headers.find((header) => header.key === OWNER_HEADER)?.value ?? null;
     const chargedTo = owner === null ? null : decodeUtf8(owner);
     return record === null || isInvalidRecord(record) || chargedTo === null ? record : { ...record, chargedTo };

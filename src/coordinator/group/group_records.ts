@@ -75,7 +75,11 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
 }
 
 /** Returns null for record types that Sentinel does not use, such as Kafka's target assignments. */
-export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordError | null {
+export function decodeGroupRecord(
+  key: Uint8Array,
+  value: Uint8Array | null,
+  timestampMs = -1,
+): GroupRecord | GroupRecordError | null {
   const reader = new ByteReader(key);
   const type = reader.int16();
   if (reader.error !== null) return { invalidReason: `Cannot read the record type from the key: ${reader.error}` };
@@ -86,7 +90,7 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
     const stored = value === null ? null : decodeGroup(value);
     return stored !== null && "invalidReason" in stored ? stored : { type: "group", group: read.group, value: stored };
   }
-  if (CONSUMER_KEYS.includes(type)) return decodeConsumerRecord(type, body, value);
+  if (CONSUMER_KEYS.includes(type)) return decodeConsumerRecord(type, body, value, timestampMs);
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (type === QUEUE_KEY) return decodeQueueRecord(body, value);
   if (type === PENDING_OFFSETS_KEY) return decodePendingOffsetsRecord(body, value);

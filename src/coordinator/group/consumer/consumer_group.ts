@@ -30,7 +30,7 @@ import { type ConsumerMember, newMember, ownedBy, subscriptionOf } from "./consu
 import { ConsumerHeartbeats } from "./heartbeats.ts";
 import { ClassicTranslator } from "./migration.ts";
 import { byTopicName, partitionKey, topicIdOf, topicPartitionsOf } from "./partition_keys.ts";
-import { Reconciler } from "./reconciler.ts";
+import { Reconciler, type Rejection } from "./reconciler.ts";
 import type {
   ConsumerEnvironment,
   ConsumerHeartbeat,
@@ -46,6 +46,8 @@ import type {
  */
 interface Replayed {
   epoch: number;
+  /** When the group's record was written, or −1. */
+  timestampMs: TimestampMs;
   /** Null stands for an invalid record. */
   readonly metadata: Map<string, MemberMetadata | null>;
   readonly assignments: Map<string, MemberAssignment | null>;
@@ -111,22 +113,30 @@ export class ConsumerGroup implements Membership {
 
   // -- Creating and loading -----------------------------------------------------------------------------------------
 
-  /**
-   * Starts the group with the converted members of a classic group, whose records `tombstones` delete. The records are
-   * appended in one batch with those of the first heartbeat.
-   */
-  create(epoch: number, members: readonly ConsumerMember[], tombstones: readonly GroupRecord[], now: Now): void {
+  /** Starts the group with the converted members of a classic group. It has no effects until `store` is called. */
+  create(epoch: number, members: readonly ConsumerMember[], now: Now): void {
+    this.#reconciler.start(epoch, members, now);
+  }
+
+  /** Returns why a heartbeat with `JOIN_EPOCH` would be rejected, or null. */
+  checkJoin(request: ConsumerHeartbeat, matches: RegexMatches | null): Rejection | null {
+    return this.#heartbeats.checkJoin(request, matches);
+  }
+
+  /** Stores a created group in one batch with the classic group's `tombstones` and the records of the first heartbeat. */
+  store(tombstones: readonly GroupRecord[]): void {
     const reconciler = this.#reconciler;
     for (const tombstone of tombstones) reconciler.store(tombstone);
-    reconciler.start(epoch, members, now);
     reconciler.storeEpoch();
     for (const member of reconciler.members.values()) reconciler.storeMember(member);
   }
 
   restore(record: MembershipRecord): void {
     const replayed = this.#replay();
-    if (record.type === "consumerGroup") replayed.epoch = record.value?.epoch ?? 0;
-    else if (record.type === "consumerMember") setOrDelete(replayed.metadata, record.memberId, record.value);
+    if (record.type === "consumerGroup") {
+      replayed.epoch = record.value?.epoch ?? 0;
+      replayed.timestampMs = record.timestampMs ?? -1;
+    } else if (record.type === "consumerMember") setOrDelete(replayed.metadata, record.memberId, record.value);
     else if (record.type === "consumerAssignment") setOrDelete(replayed.assignments, record.memberId, record.value);
   }
 
@@ -144,7 +154,7 @@ export class ConsumerGroup implements Membership {
   }
 
   onLoaded(now: Now): void {
-    const { epoch, metadata, assignments } = this.#replay();
+    const { epoch, timestampMs, metadata, assignments } = this.#replay();
     this.#replayed = null;
     const members: ConsumerMember[] = [];
     for (const memberId of new Set([...metadata.keys(), ...assignments.keys()])) {
@@ -161,6 +171,7 @@ export class ConsumerGroup implements Membership {
       members.push(newMember(memberId, subscriptionOf(stored, regexTopics), assignment));
     }
     this.#reconciler.start(epoch, members, now);
+    if (members.length === 0) this.#reconciler.emptiedMs = timestampMs;
     this.#reconciler.updateTarget(now);
     this.#reconciler.flush();
   }
@@ -275,7 +286,7 @@ export class ConsumerGroup implements Membership {
   // -- Internals ----------------------------------------------------------------------------------------------------
 
   #replay(): Replayed {
-    return this.#replayed ??= { epoch: 0, metadata: new Map(), assignments: new Map() };
+    return this.#replayed ??= { epoch: 0, timestampMs: -1, metadata: new Map(), assignments: new Map() };
   }
 
   #replyWhenDurable(requestId: RequestId, result: GroupResult): void {

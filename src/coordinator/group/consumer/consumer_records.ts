@@ -2,6 +2,7 @@
  * Encodes the records of consumer groups in Kafka's format. Kafka also stores partition metadata, target assignments and
  * resolved patterns (key types 4, 6, 7 and 16). Sentinel computes these when it loads a group, and ignores such records.
  */
+import type { TimestampMs } from "../../../base/ids.ts";
 import {
   consumerGroupMetadataKey,
   consumerGroupMetadataValue,
@@ -57,12 +58,13 @@ export function decodeConsumerRecord(
   keyType: number,
   key: Uint8Array,
   bytes: Uint8Array | null,
+  timestampMs: TimestampMs,
 ): ConsumerRecord | Invalid {
   if (keyType === GROUP_KEY) {
     const read = consumerGroupMetadataKey.decode(key, VERSION);
     if (isSchemaError(read)) return { invalidReason: read.error };
     const value = bytes && decodeGroup(bytes);
-    return isInvalid(value) ? value : { type: "consumerGroup", group: read.groupId, value };
+    return isInvalid(value) ? value : { type: "consumerGroup", group: read.groupId, value, timestampMs };
   }
   const read = (keyType === MEMBER_KEY ? memberMetadataKey : memberAssignmentKey).decode(key, VERSION);
   if (isSchemaError(read)) return { invalidReason: read.error };

@@ -72,7 +72,10 @@ export class ConsumerHeartbeats {
     this.#reconciler = reconciler;
   }
 
-  /** Applies a valid request that has a member id. The result may be sent only after `Reconciler.flush`. */
+  /**
+   * Applies a valid request that has a member id. A join must have passed `checkJoin`. The result may be sent only after
+   * `Reconciler.flush`.
+   */
   handle(request: ConsumerHeartbeat, matches: RegexMatches | null, now: Now): ConsumerHeartbeatResult {
     if (request.memberEpoch < 0) return this.#leave(request, now);
     const owned = request.owned === null ? null : keysOf(request.owned);
@@ -103,8 +106,8 @@ export class ConsumerHeartbeats {
     };
   }
 
-  /** A known member that joins again keeps its assignment. */
-  #join(request: ConsumerHeartbeat, matches: RegexMatches | null): ConsumerMember | Rejection {
+  /** Returns why a join would be rejected, or null. Changes nothing. */
+  checkJoin(request: ConsumerHeartbeat, matches: RegexMatches | null): Rejection | null {
     const reconciler = this.#reconciler;
     const { memberId, instanceId } = request;
     const known = reconciler.members.get(memberId);
@@ -120,9 +123,16 @@ export class ConsumerHeartbeats {
         "member or wait for its session to expire, and give each consumer its own group.instance.id";
       return { error: "unreleased_instance_id", message };
     }
+    return reconciler.checkLimits(previous, subscriptionAfter(null, request, matches));
+  }
+
+  /** Applies a join that has passed `checkJoin`. A known member that joins again keeps its assignment. */
+  #join(request: ConsumerHeartbeat, matches: RegexMatches | null): ConsumerMember {
+    const reconciler = this.#reconciler;
+    const { memberId, instanceId } = request;
+    const known = reconciler.members.get(memberId);
+    const previous = known ?? reconciler.members.ofInstance(instanceId);
     const subscription = subscriptionAfter(null, request, matches);
-    const rejection = reconciler.checkLimits(previous, subscription);
-    if (rejection !== null) return rejection;
     if (previous === undefined) return reconciler.add(memberId, subscription);
     const member = known ?? reconciler.replace(previous, memberId);
     member.rejoinDeadlineMs = Infinity;

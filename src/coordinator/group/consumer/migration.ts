@@ -5,6 +5,7 @@
 import type { ErrorCode } from "../../../base/errors.ts";
 import { CONSUMER_LIMITS } from "../../../base/consumer_group_limits.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import { utf8Bytes } from "../../../bytes/utf8.ts";
 import { isWithinLimits } from "../classic_requests.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
@@ -45,7 +46,11 @@ type ClassicMember = Pick<
 >;
 
 /** Returns the members of a Stable or Empty classic group as consumer group members, or why that is impossible. */
-export function convertMembers(group: StoredGroup, environment: ConsumerEnvironment): ConsumerMember[] | string {
+export function convertMembers(
+  groupId: string,
+  group: StoredGroup,
+  environment: ConsumerEnvironment,
+): ConsumerMember[] | string {
   const catalog = environment.topics;
   if (group.members.length > 0 && group.protocolType !== CONSUMER_PROTOCOL_TYPE) {
     return `its members use protocol type ${JSON.stringify(group.protocolType.slice(0, 100))}`;
@@ -73,13 +78,18 @@ export function convertMembers(group: StoredGroup, environment: ConsumerEnvironm
     const owned = keysByName(readOwnedPartitions(group.members[at]!.subscription), catalog);
     member.assignment = { ...member.assignment, revoking: take([...owned].filter((key) => !taken.has(key))) };
   }
-  // All members are stored in one batch.
   const bytes = members.reduce(
     (sum, { subscription }) => sum + subscription.bytes - LIMITS.groupMemberOverheadBytes,
     0,
   );
-  if (bytes > LIMITS.groupAssignmentsBytesMax) {
-    return `its subscriptions have ${bytes} bytes, and the limit is ${LIMITS.groupAssignmentsBytesMax}`;
+  // All members are stored in one batch, and a batch that is too large would reload every group of the shard.
+  const storedBytes = group.members.reduce(
+    (sum, { memberId, instanceId, clientId }) =>
+      sum + 2 * utf8Bytes(groupId + memberId) + utf8Bytes(clientId + (instanceId ?? "")),
+    bytes,
+  );
+  if (storedBytes > LIMITS.groupAssignmentsBytesMax) {
+    return `its members' ids and subscriptions have ${storedBytes} bytes, and the limit is ${LIMITS.groupAssignmentsBytesMax}`;
   }
   const hasCapacity = environment.hasCapacity(bytes + taken.size * CONSUMER_LIMITS.partitionBytes);
   return hasCapacity ? members : "the coordinator has no memory left for its members";

@@ -37,7 +37,7 @@ export interface Rejection {
 
 export class Reconciler {
   readonly members = new ConsumerMembers();
-  /** When the last member left. It is not stored, so it is −1 after a load. */
+  /** When the last member left. The group's record is written again then, so that its timestamp stores this. */
   emptiedMs: TimestampMs = -1;
   readonly #groupId: string;
   readonly #settings: GroupSettings;
@@ -161,6 +161,7 @@ export class Reconciler {
     this.#isTargetStale = true;
     if (this.members.size > 0) return;
     this.emptiedMs = now.wallMs;
+    this.storeEpoch();
     this.#topics = new Map();
     this.#partitionCount = 0;
     this.#nextAssignmentMs = -Infinity;

@@ -1,6 +1,6 @@
 /** Requests, results and records of consumer groups (KIP-848). */
 import type { ErrorCode } from "../../../base/errors.ts";
-import type { PartitionId } from "../../../base/ids.ts";
+import type { PartitionId, TimestampMs } from "../../../base/ids.ts";
 import type { MemberProtocol } from "../types.ts";
 
 /** The member epoch with which a member joins or rejoins. */
@@ -119,7 +119,13 @@ export interface MemberAssignment {
 
 /** A record of `__consumer_offsets`. A null value is a tombstone. */
 export type ConsumerRecord =
-  | { readonly type: "consumerGroup"; readonly group: string; readonly value: { readonly epoch: number } | null }
+  | {
+    readonly type: "consumerGroup";
+    readonly group: string;
+    readonly value: { readonly epoch: number } | null;
+    /** The record's timestamp in the log. Set only when it is read. */
+    readonly timestampMs?: TimestampMs;
+  }
   | {
     readonly type: "consumerMember";
     readonly group: string;

@@ -1,9 +1,11 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import { validateHeartbeat } from "../../../../src/coordinator/group/consumer/heartbeats.ts";
+import { convertMembers } from "../../../../src/coordinator/group/consumer/migration.ts";
+import { writeSubscription } from "../../../../src/coordinator/group/consumer_protocol.ts";
 import type { ConsumerHeartbeatResult } from "../../../../src/coordinator/group/consumer/types.ts";
 import { consumerProtocolAssignment } from "../../../../src/schema/internal/consumer_protocol.ts";
-import { ConsumerHarness } from "./consumer_harness.ts";
+import { commitRequest, ConsumerHarness } from "./consumer_harness.ts";
 import { heartbeatRequest, joinRequest } from "./heartbeat_requests.ts";
 
 /** Member a is revoking partitions 2 and 3 at epoch 2, and member b is waiting for them at epoch 3. */
@@ -180,6 +182,22 @@ test("ConsumerGroup enforces its size and its owner's memory share", () => {
   deepEqual([harness.join("b"), harness.join("c")], ["3 t:4", "group_full"]);
 });
 
+test("ConsumerGroup counts the retention of offsets from when its last member left, also after a load", () => {
+  const harness = new ConsumerHarness({ offsetsRetentionMinutes: 1, groupConsumerSessionTimeoutMs: 1_000_000 });
+  const offsetsAfter = (ms: number): number => {
+    harness.advance(ms);
+    harness.reload();
+    harness.group.expire(harness.now);
+    harness.settle();
+    return harness.group.offsets.count;
+  };
+  harness.join("a");
+  harness.submit((id) => harness.group.commit(commitRequest("a", 2, 0), id, harness.now));
+  equal(offsetsAfter(600_000), 1);
+  harness.beat("a", -1);
+  deepEqual([offsetsAfter(59_000), offsetsAfter(2_000)], [1, 0]);
+});
+
 test("validateHeartbeat rejects malformed requests and unknown assignors", () => {
   const invalid = [
     joinRequest("a", { owned: null }),
@@ -232,6 +250,33 @@ test("Group does not convert a classic group whose members would break", () => {
     deepEqual([error, harness.classicBeat("old", 1)], ["unknown_group", null]);
     match(errorMessage!, reason);
   }
+});
+
+test("Group stays a classic group if the member that would convert it is rejected", () => {
+  const harness = new ConsumerHarness({ groupConsumerMaxSize: 1 });
+  harness.classicJoin("old", true, [], { instanceId: "i" });
+  harness.classicSync("old", 1, { old: [0, 1, 2, 3] });
+  const { length } = harness.log;
+  deepEqual([harness.join("new"), harness.join("old")], ["group_full", "invalid_request"]);
+  deepEqual([harness.group.membership.type, harness.group.state, harness.log.length], ["classic", "Stable", length]);
+  equal(harness.join("new", { instanceId: "i" }), "1 t:0,1,2,3");
+});
+
+test("convertMembers counts the names in each member's records against the size of one batch", () => {
+  const subscription = writeSubscription([]);
+  const timeouts = { sessionTimeoutMs: 1, rebalanceTimeoutMs: 1 };
+  const convert = (name: string) => {
+    const members = Array.from({ length: 3_000 }, (_, at) => {
+      const names = { memberId: name + at, instanceId: name + at, clientId: name, clientHost: "" };
+      return { ...names, ...timeouts, subscription, assignment: new Uint8Array() };
+    });
+    const group = { protocolType: "consumer", generation: 1, protocol: "", leader: "", stateTimestampMs: 0, members };
+    const topics = { version: 0, get: () => undefined, nameOf: () => null };
+    return convertMembers(name, group, { topics, hasCapacity: () => true });
+  };
+  equal(convert("n".repeat(100)).length, 3_000);
+  const reason = convert("n".repeat(1_000));
+  match(typeof reason === "string" ? reason : "converted", /the limit is 16777216/);
 });
 
 test("ConsumerGroup removes a classic member that does not rejoin within its rebalance timeout", () => {

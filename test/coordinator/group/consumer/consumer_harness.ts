@@ -17,6 +17,7 @@ import {
   encodeGroupRecord,
 } from "../../../../src/coordinator/group/group_records.ts";
 import type {
+  CommitRequest,
   GroupRecord,
   GroupResult,
   GroupSettings,
@@ -27,12 +28,27 @@ import type {
 import { consumerProtocolSubscription } from "../../../../src/schema/internal/consumer_protocol.ts";
 import { heartbeatRequest, joinRequest } from "./heartbeat_requests.ts";
 
+type LoggedRecord = EncodedGroupRecord & { readonly timestampMs?: number };
+
 export const partitionsOf = (...partitions: number[]): TopicPartition[] =>
   partitions.map((partition) => ({ topic: "t", partition }));
 
+/** A commit of one partition of `t`, at time 0. */
+export function commitRequest(memberId: string, generation: number, partition: number): CommitRequest {
+  const committed = {
+    offset: 0,
+    leaderEpoch: -1,
+    metadata: "",
+    commitTimestampMs: 0,
+    expireTimestampMs: -1,
+    topicId: null,
+  };
+  return { memberId, instanceId: null, generation, offsets: [{ topic: "t", partition, committed }] };
+}
+
 export class ConsumerHarness {
   group: Group;
-  readonly log: EncodedGroupRecord[] = [];
+  readonly log: LoggedRecord[] = [];
   readonly topics = new Map<string, TopicMetadata>();
   /** The responses by request id. */
   readonly results = new Map<number, GroupResult>();
@@ -126,16 +142,7 @@ export class ConsumerHarness {
 
   /** Validates a commit of one partition of `t`. */
   commit(memberId: string, generation: number, partition: number, isTransactional = false): ErrorCode | null {
-    const committed = {
-      offset: 0,
-      leaderEpoch: -1,
-      metadata: "",
-      commitTimestampMs: 0,
-      expireTimestampMs: -1,
-      topicId: null,
-    };
-    const request = { memberId, instanceId: null, generation, offsets: [{ topic: "t", partition, committed }] };
-    return this.group.validateOffsetCommit(request, isTransactional, this.now);
+    return this.group.validateOffsetCommit(commitRequest(memberId, generation, partition), isTransactional, this.now);
   }
 
   submit(operation: (requestId: number) => void): number {
@@ -161,23 +168,23 @@ export class ConsumerHarness {
     group.assertInvariants();
     if (this.isStalled || this.#inFlight.length === 0) return;
     const { write, records } = this.#inFlight.shift()!;
-    this.log.push(...records.map(encodeGroupRecord));
+    this.log.push(...records.map((record) => ({ ...encodeGroupRecord(record), timestampMs: this.nowMs })));
     group.appended(write, null, this.now);
     this.settle();
   }
 
   /** The latest record of each key, without tombstones, in log order. */
-  compacted(): EncodedGroupRecord[] {
+  compacted(): LoggedRecord[] {
     const isLatest = ({ key }: EncodedGroupRecord, at: number): boolean =>
       this.log.findLastIndex((later) => later.key.join() === key.join()) === at;
     return this.log.filter(isLatest).filter(({ value }) => value !== null);
   }
 
   /** Replaces the group with one that is loaded from `records`. */
-  reload(records: readonly EncodedGroupRecord[] = this.compacted()): void {
+  reload(records: readonly LoggedRecord[] = this.compacted()): void {
     this.group = this.#newGroup();
-    for (const { key, value } of records) {
-      const record = decodeGroupRecord(key, value);
+    for (const { key, value, timestampMs } of records) {
+      const record = decodeGroupRecord(key, value, timestampMs);
       ok(record !== null);
       if ("invalidReason" in record) this.group.restoreInvalid(decodeGroupRecord(key, null) as GroupRecord, this.now);
       else this.group.restore(record, this.now);

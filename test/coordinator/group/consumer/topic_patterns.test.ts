@@ -55,7 +55,9 @@ test("TopicPatterns rejects invalid and expensive patterns, most of them without
   const { state, resolve } = open([]);
   const error = { code: "invalid_regular_expression" };
   const nested = `((${"a".repeat(60)})\\Q\\E{30})\\Q\\E{30}`;
-  for (const source of ["a".repeat(5_000), `(${"ab".repeat(50)}){1000}`, nested, "(?i)\\pL", `[${"\\pL".repeat(1_000)}]`]) {
+  for (
+    const source of ["a".repeat(5_000), `(${"ab".repeat(50)}){1000}`, nested, "(?i)\\pL", `[${"\\pL".repeat(1_000)}]`]
+  ) {
     await rejects(resolve(source), error);
   }
   equal(state.compiles, 0);
