@@ -40,8 +40,8 @@ export class LogWatch {
         onAppend(owner, `${epoch} ${endOffset}`, batch);
         return result;
       });
-    // A restarted replica serves reads without reporting a commit first.
-    for (const method of ["onCommitted", "read", "readCommitted"] as const) {
+    // A restarted replica serves reads and acknowledges duplicates without reporting a commit first.
+    for (const method of ["onCommitted", "append", "read", "readCommitted"] as const) {
       world.wrap(LocalReplica.prototype, method, (original) =>
         function (this: LocalReplica, ...args: unknown[]) {
           learn(this);
