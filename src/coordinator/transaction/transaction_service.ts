@@ -58,6 +58,8 @@ export interface TransactionListing extends TxnProducer {
 }
 
 export interface TransactionDescription extends TransactionListing {
+  /** The start of the current or last transaction, which is what Kafka reports. -1 if the producer has begun none. */
+  readonly lastStartMs: TimestampMs;
   readonly partitions: readonly { readonly topic: string; readonly partition: PartitionId }[];
   /** Each group with its partition of `__consumer_offsets`, which is what Kafka reports. */
   readonly groups: readonly { readonly groupId: string; readonly partition: PartitionId }[];
@@ -198,6 +200,7 @@ export class TransactionService {
     const count = topics.get(OFFSETS_TOPIC)?.entry.partitions ?? settings.offsetsTopicPartitions;
     return {
       ...listingOf(id, state),
+      lastStartMs: state.startMs,
       partitions: state.partitions.map(({ topic, partition }) => ({ topic, partition })),
       groups: state.groups.map((groupId) => ({ groupId, partition: partitionOfKey(groupId, count) })),
     };

@@ -72,6 +72,20 @@ test("a version 2 commit bumps the epoch, can be repeated, and fences a late bat
   deepEqual(await openOffsets(broker), []);
 });
 
+test("describe() keeps the start time of a completed transaction until the next producer", async () => {
+  await using opened = await open();
+  const { broker } = opened;
+  const producer = await init(broker);
+  await send(broker, producer);
+  const { startMs } = await broker.transactions.describe("a");
+  await end(broker, producer, "commit");
+  await whenIn(broker, "CompleteCommit");
+  const completed = await broker.transactions.describe("a");
+  deepEqual([completed.startMs, completed.lastStartMs], [null, startMs]);
+  await init(broker);
+  equal((await broker.transactions.describe("a")).lastStartMs, -1);
+});
+
 test("a version 1 batch is accepted only while its partition is in the transaction", async () => {
   await using opened = await open();
   const { broker } = opened;

@@ -81,14 +81,14 @@ export const writeTxnMarkersHandler = defineHandler(writeTxnMarkersApi, {
 });
 
 function described(description: TransactionDescription) {
-  const { transactionalId, status, timeoutMs, startMs, producerId, epoch, partitions, groups } = description;
+  const { transactionalId, status, timeoutMs, lastStartMs, producerId, epoch, partitions, groups } = description;
   const all = [...partitions, ...groups.map(({ partition }) => ({ topic: OFFSETS_TOPIC, partition }))];
   return {
     errorCode: KAFKA_ERRORS.NONE,
     transactionalId,
     transactionState: status,
     transactionTimeoutMs: timeoutMs,
-    transactionStartTimeMs: startMs ?? -1,
+    transactionStartTimeMs: lastStartMs,
     producerId: Number(producerId),
     producerEpoch: epoch,
     topics: [...Map.groupBy(all, ({ topic }) => topic)].map(([topic, each]) => ({
