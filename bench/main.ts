@@ -9,9 +9,9 @@
  *
  * - `--smoke`: uses tiny sizes to check that the workloads run, and selects all workloads if none is named. A smoke run
  *   fails on errors, never on slowness.
- * - `--short`: runs fewer and shorter rounds. Only `nats-cluster`, `large-batches` and `shutdown`
+ * - `--baseline BINARY`: also compares with another Sentinel binary. Only `nats-cluster`, `large-batches` and `shutdown`
  *   support it.
- * - `--baseline BINARY`: also compares with another Sentinel binary. The same workloads support it.
+ * - `--short`: runs fewer and shorter rounds. Those three, `kafka-transactions` and `kafka-rebalance` support it.
  * - `--json`: prints one line of JSON per measurement, with the fields workload, figure, value, unit, beside (the
  *   baseline's name), besideValue, ratio, runtime and commit.
  * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine and the date.
@@ -41,6 +41,8 @@ const NOT_IN_ALL = [
   "tiered-storage",
   "kafka-peer",
   "kafka-cluster",
+  "kafka-transactions",
+  "kafka-rebalance",
   "nats-cluster",
   "large-batches",
   "queue",
@@ -115,8 +117,11 @@ async function main(): Promise<number> {
     console.error(options.error);
     return 2;
   }
-  const unsupported = WORKLOADS.find(({ name, comparesBuilds }) => options.workloads.includes(name) && !comparesBuilds);
-  if (unsupported !== undefined && (options.isShort || options.baselinePath !== null)) {
+  const unsupported = WORKLOADS.find(({ name, comparesBuilds, hasShortForm }) =>
+    options.workloads.includes(name) && !comparesBuilds &&
+    (options.baselinePath !== null || options.isShort && !hasShortForm)
+  );
+  if (unsupported !== undefined) {
     console.error(`Workload ${unsupported.name} does not support --short or --baseline. Run it separately`);
     return 2;
   }

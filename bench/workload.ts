@@ -25,6 +25,8 @@ export interface Workload {
   readonly summary: string;
   /** Whether the workload supports `isShort` and `baselinePath`. */
   readonly comparesBuilds?: boolean;
+  /** Whether the workload supports `isShort`, but not `baselinePath`. */
+  readonly hasShortForm?: boolean;
   run(context: BenchContext): Promise<Measurement[]>;
 }
 

@@ -7,6 +7,7 @@ import { kafkaCluster } from "./workloads/kafka_cluster.ts";
 import { kafkaCodec } from "./workloads/kafka_codec.ts";
 import { kafkaCodecs } from "./workloads/kafka_codecs.ts";
 import { kafkaConnections } from "./workloads/kafka_connections.ts";
+import { kafkaRebalance, kafkaTransactions } from "./workloads/kafka_coordinators.ts";
 import { kafkaPeer } from "./workloads/kafka_peer.ts";
 import { kafkaTls } from "./workloads/kafka_tls.ts";
 import { largeBatches } from "./workloads/large_batches.ts";
@@ -78,6 +79,8 @@ export const WORKLOADS: readonly Workload[] = [
   kafkaPeer,
   kafkaTls,
   kafkaCluster,
+  kafkaTransactions,
+  kafkaRebalance,
   natsCluster,
   largeBatches,
   queue,
