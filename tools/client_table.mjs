@@ -11,9 +11,12 @@ const COLUMNS = [
   "codecs",
   "headers",
   "idempotent",
+  "transactional",
+  "read_committed",
   "offsets by time",
   "group",
   "rebalance",
+  "KIP-848",
   "admin",
   "TLS",
   "mutual TLS",
@@ -34,7 +37,9 @@ For the supported APIs, see [Kafka compatibility](kafka.md).
 Each cell shows the number of checks that passed, out of those that ran. A dash means that the client lacks the feature,
 or that the suite does not test it. Some columns need an explanation:
 
+- **transactional**: commits, aborts, transactional offset commits and fencing.
 - **rebalance**: members join and leave a group while a producer writes, and no record is missed.
+- **KIP-848**: groups with \`group.protocol=consumer\`. The two previous columns use the classic protocol.
 - **ACL denied**: the client runs as a user without write permission.
 - **quota**: the client runs as a user with a byte rate quota.
 - **files**: Kafka's \`DumpLogSegments\` tool reads the segment files that the test produced.

@@ -102,7 +102,8 @@ async function measureTransactions(context: BenchContext, clusters: Clusters): P
   for (const [producers, records] of [[1, 1], [1, 100], [16, 1], [16, 100]] as const) {
     const name = `${nodes}n_${producers}_producers_${records}_records_per_s`;
     context.progress(name);
-    const transact = async (server: string) => (await load.run("transact", server, TOPIC, producers, records, roundMs))[0]!;
+    const transact = async (server: string) =>
+      (await load.run("transact", server, TOPIC, producers, records, roundMs))[0]!;
     const onKafka = (flushMessages: number) => async () => {
       for (const topic of [TOPIC, "__transaction_state"]) await load.run("flush", kafka, topic, flushMessages);
       return await transact(kafka);

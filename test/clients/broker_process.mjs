@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { connect, createServer } from "node:net";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -99,21 +99,6 @@ async function freePorts(count) {
   while (ports.length < count) ports.push(...await reserve((await reserve(0))[0] - 2));
   await Promise.all(reserved.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
-}
-
-/** Returns the API keys that a broker supports. */
-export async function apisOf(address) {
-  const at = address.lastIndexOf(":");
-  const socket = connect(Number(address.slice(at + 1)), address.slice(0, at));
-  // Length 10; ApiVersions (18) version 0, correlation id 1, no client id.
-  socket.write(Buffer.from("0000000a0012000000000001ffff", "hex"));
-  let response = Buffer.alloc(0);
-  while (response.length < 4 || response.length < 4 + response.readInt32BE(0)) {
-    const [chunk] = await once(socket, "data");
-    response = Buffer.concat([response, chunk]);
-  }
-  socket.destroy();
-  return Array.from({ length: response.readInt32BE(10) }, (_, index) => response.readInt16BE(14 + index * 6));
 }
 
 /**

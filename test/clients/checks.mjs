@@ -3,7 +3,7 @@
  *
  *     ok CAPABILITY: TITLE
  *     failed CAPABILITY: TITLE: REASON
- *     none CAPABILITY: TITLE: REASON          skipped: the client or the broker does not support the feature
+ *     none CAPABILITY: TITLE: REASON          skipped: the client does not support the feature
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -83,15 +83,6 @@ export function bootstrapAddress() {
   }
   return address;
 }
-
-/** Returns whether the broker supports an API. Assumes that it does if the harness has not listed the APIs. */
-export function offers(apiKey) {
-  const apis = process.env.SENTINEL_BROKER_APIS;
-  return apis === undefined || apis.split(",").includes(String(apiKey));
-}
-
-/** The API key of ConsumerGroupHeartbeat (KIP-848). */
-export const CONSUMER_GROUP_HEARTBEAT = 68;
 
 export const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
 

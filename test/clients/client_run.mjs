@@ -4,11 +4,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ROOT } from "../../tools/paths.mjs";
-import { apisOf, IS_CLUSTER, peerAddress } from "./broker_process.mjs";
+import { IS_CLUSTER, peerAddress } from "./broker_process.mjs";
 
 /** A program that completes no check for this long is hung. Its total time depends on the machine's load. */
 const CHECK_MS_MAX = 240_000;
-const LINE = /^(ok|failed|none) ([a-z ]+): (.*)$/;
+const LINE = /^(ok|failed|none) ([\w -]+): (.*)$/;
 
 /** The results of one client's checks. */
 export class ClientRun {
@@ -39,14 +39,12 @@ export class ClientRun {
   }
 
   /**
-   * Runs `command` to completion. Its last argument must be the broker address, and `SENTINEL_BROKER_APIS` lists the
-   * API keys that the broker supports. Output other than check results is shown only if the program fails.
+   * Runs `command` to completion. Output other than check results is shown only if the program fails.
    */
   async program(command, args, { env = {}, cwd = ROOT } = {}) {
-    const apis = await apisOf(args.at(-1));
     const child = spawn(command, args, {
       cwd,
-      env: { ...process.env, ...env, SENTINEL_BROKER_APIS: apis.join(",") },
+      env: { ...process.env, ...env },
       stdio: ["ignore", "pipe", "pipe"],
     });
     const timer = setTimeout(() => child.kill("SIGKILL"), CHECK_MS_MAX);

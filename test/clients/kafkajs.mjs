@@ -78,9 +78,10 @@ async function withProducer(options, use) {
   }
 }
 
-function groupMember(groupId) {
+function groupMember(groupId, readUncommitted) {
   return kafka.consumer({
     groupId,
+    readUncommitted,
     sessionTimeout: 10_000,
     rebalanceTimeout: 10_000,
     heartbeatInterval: 200,
@@ -89,8 +90,8 @@ function groupMember(groupId) {
 }
 
 /** Starts a group member that passes each message to `onMessage`. */
-async function consume(groupId, topic, onMessage, options = {}) {
-  const consumer = groupMember(groupId);
+async function consume(groupId, topic, onMessage, { readUncommitted = false, ...options } = {}) {
+  const consumer = groupMember(groupId, readUncommitted);
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({
@@ -102,12 +103,13 @@ async function consume(groupId, topic, onMessage, options = {}) {
 }
 
 /** Reads all `count` messages of a topic with a new consumer group. */
-async function readAll(topic, count) {
+async function readAll(topic, count, options = {}) {
   const messages = [];
   const consumer = await consume(
     freshName("kafkajs-read"),
     topic,
     (message, partition) => messages.push({ ...message, partition }),
+    options,
   );
   try {
     await until(() => messages.length >= count, () => `${messages.length} of ${count} records`);
@@ -219,6 +221,75 @@ async function idempotentChecks() {
       equal(values, numbered(150), `partition ${wanted}`);
     }
   });
+}
+
+function withTransactionalProducer(use, transactionalId = freshName("kafkajs-transaction")) {
+  return withProducer({ transactionalId, idempotent: true, maxInFlightRequests: 1 }, use);
+}
+
+/** Begins a transaction and sends `value` to each topic. */
+async function begin(producer, topics, value) {
+  const transaction = await producer.transaction();
+  for (const topic of topics) await transaction.send({ topic, messages: [{ value }] });
+  return transaction;
+}
+
+async function expectValues(topic, expected, options = {}) {
+  equal((await readAll(topic, expected.length, options)).map(({ value }) => String(value)), expected);
+}
+
+async function transactionChecks() {
+  await check("transactional", "commits and aborts are atomic across two topics", async () => {
+    const topics = [await createTopic("debits"), await createTopic("credits")];
+    await withTransactionalProducer(async (producer) => {
+      await (await begin(producer, topics, "first")).commit();
+      await (await begin(producer, topics, "aborted")).abort();
+      await (await begin(producer, topics, "last")).commit();
+    });
+    for (const topic of topics) await expectValues(topic, ["first", "last"]);
+  });
+  await check("transactional", "offsets are committed with the transaction, and discarded if it aborts", async () => {
+    const topic = await createTopic("offsets");
+    const groupId = freshName("kafkajs-offsets");
+    await withTransactionalProducer(async (producer) => {
+      for (const [offset, end] of [["1", "commit"], ["2", "abort"]]) {
+        const transaction = await begin(producer, [topic], offset);
+        const topics = [{ topic, partitions: [{ partition: 0, offset }] }];
+        await transaction.sendOffsets({ consumerGroupId: groupId, topics });
+        await transaction[end]();
+      }
+      // kafkajs cannot request stable offsets. The next transaction starts once the previous one is complete.
+      await (await begin(producer, [topic], "last")).commit();
+    });
+    equal((await admin.fetchOffsets({ groupId, topics: [topic] }))[0].partitions[0].offset, "1");
+  });
+  await check("transactional", "a new producer fences the previous one and aborts its transaction", async () => {
+    const topic = await createTopic("fencing");
+    const id = freshName("kafkajs-fencing");
+    await withTransactionalProducer(async (zombie) => {
+      const fenced = await begin(zombie, [topic], "fenced");
+      await withTransactionalProducer(async (next) => (await begin(next, [topic], "next")).commit(), id);
+      equal(await fenced.commit().catch(({ type }) => type), "INVALID_PRODUCER_EPOCH", "the error");
+    }, id);
+    await expectValues(topic, ["next"]);
+  });
+  await check(
+    "read_committed",
+    "stops at an open transaction and skips it once aborted, unlike read_uncommitted",
+    async () => {
+      const topic = await createTopic("isolation");
+      const send = (value) => withProducer({}, (producer) => producer.send({ topic, messages: [{ value }] }));
+      await withTransactionalProducer(async (producer) => {
+        await send("before");
+        const transaction = await begin(producer, [topic], "open");
+        await send("after");
+        await expectValues(topic, ["before"]);
+        await expectValues(topic, ["before", "open", "after"], { readUncommitted: true });
+        await transaction.abort();
+      });
+      await expectValues(topic, ["before", "after"]);
+    },
+  );
 }
 
 async function groupChecks() {
@@ -358,8 +429,10 @@ await produceChecks();
 await codecChecks();
 await timeChecks();
 await idempotentChecks();
+await transactionChecks();
 await groupChecks();
 await rebalanceChecks();
+skip("KIP-848", "consumer protocol", "kafkajs does not implement it");
 await adminChecks();
 await admin.disconnect();
 // Exit explicitly, because a consumer leaked by a failed check would keep the process alive.

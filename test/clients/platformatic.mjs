@@ -4,6 +4,7 @@ import {
   Admin,
   ConfigResourceTypes,
   Consumer,
+  FetchIsolationLevels,
   IncrementalAlterConfigOperationTypes,
   Producer,
 } from "@platformatic/kafka";
@@ -13,12 +14,10 @@ import {
   bootstrapAddress,
   check,
   CODECS,
-  CONSUMER_GROUP_HEARTBEAT,
   ensure,
   equal,
   freshName,
   numbered,
-  offers,
   recordsOfAllShapes,
   shapeOf,
   skip,
@@ -72,6 +71,7 @@ async function consume(groupId, topic, onMessage, protocol = CLASSIC) {
   // Closing with a fetch in flight fails the stream with an error that only reports the close.
   stream.on("error", () => {});
   return {
+    consumer,
     async commitAll() {
       for (const message of last.values()) await message.commit();
     },
@@ -84,9 +84,10 @@ async function consume(groupId, topic, onMessage, protocol = CLASSIC) {
   };
 }
 
-async function readAll(topic, count) {
+async function readAll(topic, count, options = {}) {
   const messages = [];
-  const member = await consume(freshName("platformatic-read"), topic, (message) => messages.push(message));
+  const groupId = freshName("platformatic-read");
+  const member = await consume(groupId, topic, (message) => messages.push(message), { ...CLASSIC, ...options });
   try {
     await until(() => messages.length >= count, () => `${messages.length} of ${count} records`);
   } finally {
@@ -226,26 +227,105 @@ async function committedSum(groupId, topic) {
   return partitions.reduce((sum, { committedOffset }) => sum + Number(committedOffset), 0);
 }
 
+function withTransactionalProducer(use, transactionalId = freshName("platformatic-transaction")) {
+  // By default this client claims to be producer 0, which Kafka fences if it already knows the transactional id.
+  return withProducer({ transactionalId, idempotent: true, producerId: -1n, producerEpoch: -1 }, use);
+}
+
+/** Begins a transaction and sends `value` to each topic. */
+async function begin(producer, topics, value) {
+  const transaction = await producer.beginTransaction();
+  await transaction.send({ messages: topics.map((topic) => ({ topic, value: bytes(value) })) });
+  return transaction;
+}
+
+async function expectValues(topic, expected, options = {}) {
+  equal((await readAll(topic, expected.length, options)).map(({ value }) => String(value)), expected);
+}
+
+async function transactionChecks() {
+  await check("transactional", "commits and aborts are atomic across two topics", async () => {
+    const topics = [await createTopic("debits"), await createTopic("credits")];
+    await withTransactionalProducer(async (producer) => {
+      await (await begin(producer, topics, "first")).commit();
+      await (await begin(producer, topics, "aborted")).abort();
+      await (await begin(producer, topics, "last")).commit();
+    });
+    for (const topic of topics) await expectValues(topic, ["first", "last"]);
+  });
+  await check("transactional", "offsets are committed with the transaction, and discarded if it aborts", async () => {
+    const [input, output] = [await createTopic("input"), await createTopic("output")];
+    const groupId = freshName("platformatic-offsets");
+    await withProducer({}, (producer) => producer.send({ messages: numberedMessages(input, 2) }));
+    const messages = [];
+    const member = await consume(groupId, input, (message) => messages.push(message));
+    await until(() => messages.length === 2, "2 records");
+    await withTransactionalProducer(async (producer) => {
+      for (const [at, end] of ["commit", "abort"].entries()) {
+        const transaction = await begin(producer, [output], end);
+        await transaction.addConsumer(member.consumer);
+        await transaction.addOffset(messages[at]);
+        await transaction[end]();
+      }
+      // The next transaction starts once the previous one is complete.
+      await (await begin(producer, [output], "last")).commit();
+    });
+    await member.leave();
+    equal(await committedSum(groupId, input), 1, "the committed offset");
+  });
+  await check("transactional", "a new producer fences the previous one and aborts its transaction", async () => {
+    const topic = await createTopic("fencing");
+    const id = freshName("platformatic-fencing");
+    await withTransactionalProducer(async (zombie) => {
+      const fenced = await begin(zombie, [topic], "fenced");
+      await withTransactionalProducer(async (next) => (await begin(next, [topic], "next")).commit(), id);
+      const error = await fenced.commit().then(() => "none", deepMessages);
+      ensure(/fence|newer producer/i.test(error), `the error: ${error}`);
+    }, id);
+    await expectValues(topic, ["next"]);
+  });
+  await check(
+    "read_committed",
+    "stops at an open transaction and skips it once aborted, unlike read_uncommitted",
+    async () => {
+      const topic = await createTopic("isolation");
+      const send = (text) =>
+        withProducer({}, (producer) => producer.send({ messages: [{ topic, value: bytes(text) }] }));
+      await withTransactionalProducer(async (producer) => {
+        await send("before");
+        const transaction = await begin(producer, [topic], "open");
+        await send("after");
+        await expectValues(topic, ["before"]);
+        await expectValues(topic, ["before", "open", "after"], {
+          isolationLevel: FetchIsolationLevels.READ_UNCOMMITTED,
+        });
+        await transaction.abort();
+      });
+      await expectValues(topic, ["before", "after"]);
+    },
+  );
+}
+
 async function groupChecks() {
   for (const [name, protocol] of Object.entries(PROTOCOLS)) {
-    if (name === "consumer" && !offers(CONSUMER_GROUP_HEARTBEAT)) {
-      skip("group", "consumer protocol", "the broker does not offer it");
-      continue;
-    }
-    await check("group", `${name} protocol: a new member resumes from the committed offsets`, async () => {
-      const topic = await createTopic("group", 3);
-      const groupId = freshName("platformatic-group");
-      for (const from of [0, 30]) {
-        await withProducer({}, (producer) => producer.send({ messages: numberedMessages(topic, 30, from) }));
-        const seen = [];
-        const member = await consume(groupId, topic, ({ value }) => seen.push(String(value)), protocol);
-        await until(() => seen.length >= 30, () => `${seen.length} of 30`);
-        await member.commitAll();
-        equal(await committedSum(groupId, topic), from + 30, "the sum of committed offsets");
-        await member.leave();
-        equal(seen.sort(), numbered(30, from).sort(), "records consumed by the member");
-      }
-    });
+    await check(
+      name === "classic" ? "group" : "KIP-848",
+      `${name} protocol: a new member resumes from the committed offsets`,
+      async () => {
+        const topic = await createTopic("group", 3);
+        const groupId = freshName("platformatic-group");
+        for (const from of [0, 30]) {
+          await withProducer({}, (producer) => producer.send({ messages: numberedMessages(topic, 30, from) }));
+          const seen = [];
+          const member = await consume(groupId, topic, ({ value }) => seen.push(String(value)), protocol);
+          await until(() => seen.length >= 30, () => `${seen.length} of 30`);
+          await member.commitAll();
+          equal(await committedSum(groupId, topic), from + 30, "the sum of committed offsets");
+          await member.leave();
+          equal(seen.sort(), numbered(30, from).sort(), "records consumed by the member");
+        }
+      },
+    );
   }
   await check("group", "list, describe, reset offsets, delete", async () => {
     const topic = await createTopic("group-admin");
@@ -274,14 +354,14 @@ async function groupChecks() {
   });
 }
 
-async function rebalanceChecks() {
-  await check("rebalance", "no record is missed while members join and leave during produce", async () => {
+async function rebalanceChecks(capability, protocol) {
+  await check(capability, "no record is missed while members join and leave during produce", async () => {
     const topic = await createTopic("rebalance", 6);
     const groupId = freshName("platformatic-rebalance");
     const count = 600;
     const seen = new Set();
     const onMessage = ({ value }) => seen.add(String(value));
-    const members = [await consume(groupId, topic, onMessage)];
+    const members = [await consume(groupId, topic, onMessage, protocol)];
     let sent = 0;
     const writing = withProducer({}, async (producer) => {
       for (; sent < count; sent += 5) {
@@ -290,15 +370,17 @@ async function rebalanceChecks() {
       }
     });
     await until(() => seen.size > 50, "the first member consumes");
-    members.push(await consume(groupId, topic, onMessage));
+    members.push(await consume(groupId, topic, onMessage, protocol));
     await until(() => sent > 250, "half of the records are sent");
     await members[0].commitAll();
     await members[0].leave();
-    members.push(await consume(groupId, topic, onMessage));
+    members.push(await consume(groupId, topic, onMessage, protocol));
     await writing;
     await until(() => seen.size === count, () => `${seen.size} of ${count} records`);
-    const described = (await admin.describeGroups({ groups: [groupId] })).get(groupId);
-    equal(described.members.size, 2, "members");
+    // This client describes groups with DescribeGroups, which covers only classic groups.
+    if (protocol === CLASSIC) {
+      equal((await admin.describeGroups({ groups: [groupId] })).get(groupId).members.size, 2, "members");
+    }
     for (const member of members.slice(1)) await member.leave();
   });
 }
@@ -362,8 +444,10 @@ await produceChecks();
 await codecChecks();
 await timeChecks();
 await idempotentChecks();
+await transactionChecks();
 await groupChecks();
-await rebalanceChecks();
+await rebalanceChecks("rebalance", CLASSIC);
+await rebalanceChecks("KIP-848", PROTOCOLS.consumer);
 await adminChecks();
 await admin.close();
 process.exit(0);

@@ -33,12 +33,15 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetAndTimestamp;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.GroupState;
+import org.apache.kafka.common.GroupType;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.ProducerFencedException;
 import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.header.Header;
@@ -290,16 +293,10 @@ public final class KafkaClientsChecks {
     }
 
     static void groupChecks() {
-        // 68 is the API key of ConsumerGroupHeartbeat (KIP-848).
-        String apis = System.getenv().getOrDefault("SENTINEL_BROKER_APIS", "68");
-        boolean offersConsumerProtocol = List.of(apis.split(",")).contains("68");
         for (String name : new TreeSet<>(GROUP_OPTIONS.keySet())) {
-            if (name.equals("consumer protocol") && !offersConsumerProtocol) {
-                System.out.println("none group: consumer protocol: the broker does not offer it");
-                continue;
-            }
+            boolean isClassic = name.startsWith("classic");
             Map<String, Object> options = GROUP_OPTIONS.get(name);
-            check("group", name + ": a new member resumes from the committed offsets", () -> {
+            check(isClassic ? "group" : "KIP-848", name + ": a new member resumes from the committed offsets", () -> {
                 String topic = createTopic("group", 3);
                 String group = fresh("group");
                 for (int from : new int[] {0, 40}) {
@@ -312,8 +309,9 @@ public final class KafkaClientsChecks {
                     equal(committed(group), from + 40L, "the sum of committed offsets");
                 }
             });
-            check("rebalance", name + ": no record is missed while members join and leave during produce",
-                () -> rebalance(options));
+            check(isClassic ? "rebalance" : "KIP-848",
+                name + ": no record is missed while members join and leave during produce",
+                () -> rebalance(List.of(options, options, options)));
         }
         check("group", "static member; list, describe, alter and delete offsets, delete the group", () -> {
             String topic = createTopic("group-admin", 1);
@@ -345,7 +343,8 @@ public final class KafkaClientsChecks {
         });
     }
 
-    static void rebalance(Map<String, Object> options) throws Exception {
+    /** Three members join in turn, with the given options. The first leaves before the third joins. */
+    static void rebalance(List<Map<String, Object>> memberOptions) throws Exception {
         String topic = createTopic("rebalance", 6);
         String group = fresh("rebalance");
         int count = 1500;
@@ -355,6 +354,7 @@ public final class KafkaClientsChecks {
         AtomicReference<Throwable> failure = new AtomicReference<>();
         Runnable join = () -> {
             AtomicBoolean stop = new AtomicBoolean();
+            Map<String, Object> options = memberOptions.get(stops.size());
             stops.add(stop);
             Thread thread = new Thread(() -> {
                 try (KafkaConsumer<byte[], byte[]> member = consumer(group, options)) {
@@ -386,6 +386,124 @@ public final class KafkaClientsChecks {
         }
         equal(failure.get(), null, "a member's failure");
         equal(committed(group), (long) count, "the sum of committed offsets");
+    }
+
+    static KafkaProducer<byte[], byte[]> transactionalProducer(String id) {
+        KafkaProducer<byte[], byte[]> producer = producer(Map.of("transactional.id", id));
+        producer.initTransactions();
+        return producer;
+    }
+
+    /** Begins a transaction and sends the value to each topic. */
+    static void begin(KafkaProducer<byte[], byte[]> producer, List<String> topics, String value) throws Exception {
+        producer.beginTransaction();
+        for (String topic : topics) result(producer.send(new ProducerRecord<>(topic, bytes(value))));
+    }
+
+    static KafkaConsumer<byte[], byte[]> reader(String topic, String isolation) {
+        var consumer = consumer(fresh("read"), Map.of("enable.auto.commit", false, "isolation.level", isolation));
+        consumer.assign(List.of(new TopicPartition(topic, 0)));
+        return consumer;
+    }
+
+    static void expectValues(String topic, String isolation, String... expected) {
+        try (var consumer = reader(topic, isolation)) {
+            equal(values(take(consumer, expected.length)), List.of(expected), "consumed records");
+        }
+    }
+
+    static void transactionChecks() {
+        check("transactional", "commits and aborts are atomic across two topics", () -> {
+            List<String> topics = List.of(createTopic("debits", 1), createTopic("credits", 1));
+            try (var producer = transactionalProducer(fresh("transaction"))) {
+                for (String value : List.of("first", "aborted", "last")) {
+                    begin(producer, topics, value);
+                    if (value.equals("aborted")) producer.abortTransaction();
+                    else producer.commitTransaction();
+                }
+            }
+            for (String topic : topics) expectValues(topic, "read_committed", "first", "last");
+        });
+        check("transactional", "offsets are committed with the transaction, and discarded if it aborts",
+            () -> commitOffsetsInTransaction("classic"));
+        check("transactional", "a new producer fences the previous one and aborts its transaction", () -> {
+            String topic = createTopic("fencing", 1);
+            String id = fresh("fencing");
+            try (var zombie = transactionalProducer(id)) {
+                begin(zombie, List.of(topic), "fenced");
+                try (var producer = transactionalProducer(id)) {
+                    begin(producer, List.of(topic), "next");
+                    producer.commitTransaction();
+                }
+                zombie.commitTransaction();
+                throw new AssertionError("the fenced producer committed");
+            } catch (ProducerFencedException expected) {
+                expectValues(topic, "read_committed", "next");
+            }
+        });
+        check("read_committed", "stops at an open transaction and skips it once aborted, unlike read_uncommitted", () -> {
+            String topic = createTopic("isolation", 1);
+            try (var producer = transactionalProducer(fresh("transaction")); var reader = reader(topic, "read_committed")) {
+                produce(topic, List.of("before"), Map.of());
+                begin(producer, List.of(topic), "open");
+                produce(topic, List.of("after"), Map.of());
+                equal(values(take(reader, 1)), List.of("before"), "records before the open transaction");
+                equal(List.copyOf(reader.endOffsets(reader.assignment()).values()), List.of(1L), "the last stable offset");
+                expectValues(topic, "read_uncommitted", "before", "open", "after");
+                producer.abortTransaction();
+                equal(values(take(reader, 1)), List.of("after"), "records after the abort");
+            }
+        });
+    }
+
+    static void commitOffsetsInTransaction(String protocol) throws Exception {
+        TopicPartition input = new TopicPartition(createTopic("input", 1), 0);
+        String output = createTopic("output", 1);
+        produce(input.topic(), numbered(2, 0), Map.of());
+        try (var producer = transactionalProducer(fresh("transaction"));
+             var member = consumer(fresh("offsets"), Map.of("group.protocol", protocol, "enable.auto.commit", false))) {
+            member.subscribe(List.of(input.topic()));
+            for (var record : take(member, 2)) {
+                begin(producer, List.of(output), text(record.value()));
+                var offsets = Map.of(input, new OffsetAndMetadata(record.offset() + 1));
+                producer.sendOffsetsToTransaction(offsets, member.groupMetadata());
+                if (record.offset() == 0) producer.commitTransaction();
+                else producer.abortTransaction();
+            }
+            equal(member.committed(Set.of(input)).get(input).offset(), 1L, "the committed offset");
+        }
+    }
+
+    static void consumerProtocolChecks() {
+        check("KIP-848", "offsets are committed with the transaction, and discarded if it aborts",
+            () -> commitOffsetsInTransaction("consumer"));
+        check("KIP-848", "no record is missed while a classic group is upgraded, or classic members join", () -> {
+            Map<String, Object> classic = GROUP_OPTIONS.get("classic protocol, cooperative");
+            Map<String, Object> consumer = GROUP_OPTIONS.get("consumer protocol");
+            rebalance(List.of(classic, consumer, consumer));
+            rebalance(List.of(consumer, classic, classic));
+        });
+        check("KIP-848", "a static member with a regex subscription and the range assignor restarts without a rebalance", () -> {
+            String topic = createTopic("regex", 2);
+            createTopic("regex", 1);
+            String group = fresh("static");
+            Set<Object> epochs = new TreeSet<>();
+            for (int from : new int[] {0, 5}) {
+                produce(topic, numbered(5, from), Map.of());
+                try (var member = consumer(group, Map.of("group.protocol", "consumer", "group.instance.id", "static-1",
+                        "group.remote.assignor", "range"))) {
+                    member.subscribe(new SubscriptionPattern(topic + ".*"));
+                    equal(new TreeSet<>(values(take(member, 5))), new TreeSet<>(numbered(5, from)), "consumed records");
+                    member.commitSync();
+                    var described = result(admin.describeConsumerGroups(List.of(group)).all()).get(group);
+                    equal(List.of(described.type(), described.partitionAssignor()), List.of(GroupType.CONSUMER, "range"), "the group");
+                    equal(described.members().iterator().next().assignment().topicPartitions(),
+                        Set.of(new TopicPartition(topic, 0), new TopicPartition(topic, 1)), "the assignment");
+                    epochs.add(described.groupEpoch().orElseThrow());
+                }
+            }
+            equal(epochs.size(), 1, "the number of group epochs in " + epochs);
+        });
     }
 
     static String configOf(ConfigResource resource, String name) throws Exception {
@@ -442,7 +560,9 @@ public final class KafkaClientsChecks {
         admin = Admin.create(base(Map.of()));
         produceChecks();
         codecAndTimeChecks();
+        transactionChecks();
         groupChecks();
+        consumerProtocolChecks();
         adminChecks();
         admin.close();
         System.exit(0);

@@ -7,7 +7,7 @@ import time
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from aiokafka.errors import MessageSizeTooLargeError
+from aiokafka.errors import MessageSizeTooLargeError, ProducerFenced
 
 from checks import HEADERS, SHAPES, WAIT_S_MAX, check, equal, fresh, numbered
 
@@ -65,8 +65,8 @@ async def take(consumer, count):
     return found
 
 
-async def read_all(topic, count):
-    async with AIOKafkaConsumer(**BASE, fetch_max_wait_ms=100) as consumer:
+async def read_all(topic, count, **options):
+    async with AIOKafkaConsumer(**BASE, fetch_max_wait_ms=100, **options) as consumer:
         consumer.assign([TopicPartition(topic, 0)])
         await consumer.seek_to_beginning()
         return await take(consumer, count)
@@ -141,6 +141,77 @@ async def _():
     equal(values_of(await read_all(topic, 10000)), numbered(10000))
 
 
+def transactional_producer(transactional_id=None):
+    return AIOKafkaProducer(**BASE, transactional_id=transactional_id or fresh("aiokafka-transaction"))
+
+
+async def begin(producer, topics, value):
+    """Begins a transaction and sends the value to each topic."""
+    await producer.begin_transaction()
+    for topic in topics:
+        await producer.send_and_wait(topic, value)
+
+
+async def expect_values(topic, expected, isolation_level="read_committed"):
+    equal(values_of(await read_all(topic, len(expected), isolation_level=isolation_level)), expected)
+
+
+@check("transactional", "commits and aborts are atomic across two topics")
+async def _():
+    topics = [await create_topic("debits"), await create_topic("credits")]
+    async with transactional_producer() as producer:
+        for value in [b"first", b"aborted", b"last"]:
+            await begin(producer, topics, value)
+            await (producer.abort_transaction() if value == b"aborted" else producer.commit_transaction())
+    for topic in topics:
+        await expect_values(topic, [b"first", b"last"])
+
+
+@check("transactional", "offsets are committed with the transaction, and discarded if it aborts")
+async def _():
+    topic, group = await create_topic("offsets"), fresh("aiokafka-offsets")
+    partition = TopicPartition(topic, 0)
+    async with transactional_producer() as producer:
+        for offset, end in [(1, producer.commit_transaction), (2, producer.abort_transaction)]:
+            await begin(producer, [topic], b"v")
+            await producer.send_offsets_to_transaction({partition: offset}, group)
+            await end()
+        # The next transaction starts once the previous one is complete.
+        await begin(producer, [topic], b"last")
+        await producer.commit_transaction()
+    async with Admin() as admin:
+        equal((await admin.list_consumer_group_offsets(group))[partition].offset, 1, "the committed offset")
+
+
+@check("transactional", "a new producer fences the previous one and aborts its transaction")
+async def _():
+    topic, transactional_id = await create_topic("fencing"), fresh("aiokafka-fencing")
+    async with transactional_producer(transactional_id) as zombie:
+        await begin(zombie, [topic], b"fenced")
+        async with transactional_producer(transactional_id) as producer:
+            await begin(producer, [topic], b"next")
+            await producer.commit_transaction()
+        try:
+            await zombie.commit_transaction()
+            raise AssertionError("the fenced producer committed")
+        except ProducerFenced:
+            pass
+    await expect_values(topic, [b"next"])
+
+
+@check("read_committed", "stops at an open transaction and skips it once aborted, unlike read_uncommitted")
+async def _():
+    topic = await create_topic("isolation")
+    async with transactional_producer() as producer:
+        await produce(topic, [b"before"], acks="all")
+        await begin(producer, [topic], b"open")
+        await produce(topic, [b"after"], acks="all")
+        await expect_values(topic, [b"before"])
+        await expect_values(topic, [b"before", b"open", b"after"], "read_uncommitted")
+        await producer.abort_transaction()
+    await expect_values(topic, [b"before", b"after"])
+
+
 @check("offsets by time", "by timestamp, earliest and latest; none after the last record")
 async def _():
     topic = await create_topic("times")
@@ -206,6 +277,9 @@ async def _():
         for stop in stops:
             stop.set()
         await asyncio.gather(*members)
+
+
+print("none KIP-848: consumer protocol: aiokafka does not implement it", flush=True)
 
 
 @check("admin", "topics: create, reject a duplicate, add partitions, delete")

@@ -3,13 +3,12 @@
 See test/clients/checks.mjs for the output format.
 """
 
-import os
 import sys
 import threading
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka import ConsumerGroupTopicPartitions, ConsumerGroupState, IsolationLevel
+from confluent_kafka import ConsumerGroupTopicPartitions, ConsumerGroupState, ConsumerGroupType, IsolationLevel
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -87,6 +86,7 @@ def member(group, topic, **options):
 
 
 CLASSIC = {"session.timeout.ms": 10000, "heartbeat.interval.ms": 300}
+CONSUMER = {"group.protocol": "consumer"}
 
 
 def take(consumer, count):
@@ -105,8 +105,9 @@ def take(consumer, count):
     return messages
 
 
-def read_all(topic, count, partitions=1):
-    consumer = Consumer({**BASE, "group.id": fresh("read"), "enable.auto.commit": False, "fetch.wait.max.ms": 100})
+def read_all(topic, count, partitions=1, **options):
+    own = {"group.id": fresh("read"), "enable.auto.commit": False, "fetch.wait.max.ms": 100}
+    consumer = Consumer({**BASE, **own, **options})
     consumer.assign([TopicPartition(topic, partition, 0) for partition in range(partitions)])
     try:
         return take(consumer, count)
@@ -206,20 +207,99 @@ def _():
     equal([list(result.values())[0].offset for result in listed], [0, 10, 9, 1], "listed offsets")
 
 
-# 68 is the API key of ConsumerGroupHeartbeat (KIP-848).
-OFFERS_CONSUMER_PROTOCOL = "68" in os.environ.get("SENTINEL_BROKER_APIS", "68").split(",")
+def transactional_producer(transactional_id=None):
+    producer = Producer({**BASE, "transactional.id": transactional_id or fresh("transaction")})
+    producer.init_transactions(WAIT_S_MAX)
+    return producer
 
 
-def offered(protocols):
-    if OFFERS_CONSUMER_PROTOCOL:
-        return protocols
-    print("none group: consumer protocol: the broker does not offer it")
-    return {name: options for name, options in protocols.items() if "group.protocol" not in options}
+def begin(producer, topics, value):
+    """Begins a transaction and sends the value to each topic."""
+    producer.begin_transaction()
+    for topic in topics:
+        # Without metadata, librdkafka waits up to a second before it sends to a new topic.
+        producer.list_topics(topic, WAIT_S_MAX)
+        producer.produce(topic, value)
+    equal(producer.flush(WAIT_S_MAX), 0, "not delivered")
 
 
-for protocol, options in offered({"classic": CLASSIC, "consumer": {"group.protocol": "consumer"}}).items():
+def expect_values(topic, expected, isolation="read_committed"):
+    equal(values_of(read_all(topic, len(expected), **{"isolation.level": isolation})), expected)
 
-    @check("group", f"{protocol} protocol: a new member resumes from the committed offsets")
+
+@check("transactional", "commits and aborts are atomic across two topics")
+def _():
+    topics, producer = [create_topic("debits"), create_topic("credits")], transactional_producer()
+    for value in ["first", "aborted", "last"]:
+        begin(producer, topics, value)
+        (producer.abort_transaction if value == "aborted" else producer.commit_transaction)(WAIT_S_MAX)
+    for topic in topics:
+        expect_values(topic, ["first", "last"])
+
+
+for capability, options in {"transactional": CLASSIC, "KIP-848": CONSUMER}.items():
+
+    @check(capability, "offsets are committed with the transaction, and discarded if it aborts")
+    def _():
+        source, output, producer = create_topic("input"), create_topic("output"), transactional_producer()
+        produce(source, numbered(2))
+        consumer = member(fresh("offsets"), source, **options, **{"enable.auto.commit": False})
+        for message, end in zip(take(consumer, 2), [producer.commit_transaction, producer.abort_transaction]):
+            begin(producer, [output], message.value())
+            offsets = [TopicPartition(source, 0, message.offset() + 1)]
+            producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), WAIT_S_MAX)
+            end(WAIT_S_MAX)
+        equal(consumer.committed([TopicPartition(source, 0)], WAIT_S_MAX)[0].offset, 1, "the committed offset")
+        consumer.close()
+
+
+@check("transactional", "a new producer fences the previous one and aborts its transaction")
+def _():
+    topic, transactional_id = create_topic("fencing"), fresh("fencing")
+    zombie = transactional_producer(transactional_id)
+    begin(zombie, [topic], "fenced")
+    producer = transactional_producer(transactional_id)
+    begin(producer, [topic], "next")
+    producer.commit_transaction(WAIT_S_MAX)
+    try:
+        zombie.commit_transaction(WAIT_S_MAX)
+        raise AssertionError("the fenced producer committed")
+    except KafkaException as error:
+        equal(error.args[0].code(), KafkaError._FENCED, "the error")
+    expect_values(topic, ["next"])
+
+
+@check("read_committed", "stops at an open transaction and skips it once aborted, unlike read_uncommitted")
+def _():
+    topic, producer = create_topic("isolation"), transactional_producer()
+    produce(topic, ["before"])
+    begin(producer, [topic], "open")
+    produce(topic, ["after"])
+    request = {TopicPartition(topic, 0): OffsetSpec.latest()}
+    ends = results_of(admin.list_offsets(request, isolation_level=IsolationLevel.READ_COMMITTED))
+    equal([end.offset for end in ends.values()], [1], "the last stable offset")
+    expect_values(topic, ["before", "open", "after"], "read_uncommitted")
+    producer.abort_transaction(WAIT_S_MAX)
+    expect_values(topic, ["before", "after"])
+
+
+@check("KIP-848", "a regex subscription with the range assignor; describe the group")
+def _():
+    topic, group = create_topic("regex", 2), fresh("regex")
+    create_topic("regex")
+    produce(topic, numbered(5))
+    consumer = member(group, f"^{topic[:-1]}.", **CONSUMER, **{"group.remote.assignor": "range"})
+    take(consumer, 5)
+    described = results_of(admin.describe_consumer_groups([group]))[group]
+    equal((described.type, described.partition_assignor), (ConsumerGroupType.CONSUMER, "range"), "the group")
+    assigned = [(one.topic, one.partition) for one in described.members[0].assignment.topic_partitions]
+    equal(sorted(assigned), [(topic, 0), (topic, 1)], "the assignment")
+    consumer.close()
+
+
+for capability, options in {"group": CLASSIC, "KIP-848": CONSUMER}.items():
+
+    @check(capability, "a new member resumes from the committed offsets")
     def _():
         topic, group = create_topic("group", 3), fresh("group")
         for start in [0, 40]:
@@ -297,13 +377,14 @@ def rebalance(options):
     equal(failures, [])
 
 
-for name, options in offered({
+for name, options in {
     "eager": CLASSIC,
     "cooperative": {**CLASSIC, "partition.assignment.strategy": "cooperative-sticky"},
-    "consumer protocol": {"group.protocol": "consumer"},
-}).items():
+    "consumer protocol": CONSUMER,
+}.items():
+    capability = "KIP-848" if options is CONSUMER else "rebalance"
 
-    @check("rebalance", f"{name}: no record is missed while members join and leave during produce")
+    @check(capability, f"{name}: no record is missed while members join and leave during produce")
     def _():
         rebalance(options)
 

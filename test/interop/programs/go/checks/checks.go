@@ -51,6 +51,19 @@ func Check(capability, what string, run func() error) {
 	fmt.Printf("failed %s: %s: %s\n", capability, what, reason[:min(len(reason), 500)])
 }
 
+// NoError fails the current check if err is not nil.
+func NoError(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// Must returns value, or fails the current check if err is not nil.
+func Must[T any](value T, err error) T {
+	NoError(err)
+	return value
+}
+
 // Skip reports a check that the client does not support.
 func Skip(capability, what, reason string) {
 	fmt.Printf("none %s: %s: %s\n", capability, what, reason)

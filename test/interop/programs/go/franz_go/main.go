@@ -27,16 +27,16 @@ func within() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), checks.WaitMax)
 }
 
-func newClient(options ...kgo.Opt) *kgo.Client {
+func clientOptions(options ...kgo.Opt) []kgo.Opt {
 	base := []kgo.Opt{
 		kgo.SeedBrokers(broker), kgo.FetchMaxWait(100 * time.Millisecond), kgo.AllowAutoTopicCreation(),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 	}
-	made, err := kgo.NewClient(append(base, options...)...)
-	if err != nil {
-		panic(err)
-	}
-	return made
+	return append(base, options...)
+}
+
+func newClient(options ...kgo.Opt) *kgo.Client {
+	return checks.Must(kgo.NewClient(clientOptions(options...)...))
 }
 
 func createTopic(name string, partitions int32, configs map[string]*string) (string, error) {
@@ -354,7 +354,7 @@ func groupAdmin() error {
 	return err
 }
 
-func rebalance(balancers kgo.Opt) error {
+func rebalance(options ...kgo.Opt) error {
 	topic, err := createTopic("rebalance", 6, nil)
 	if err != nil {
 		return err
@@ -365,7 +365,7 @@ func rebalance(balancers kgo.Opt) error {
 	var running sync.WaitGroup
 	seen := map[string]bool{}
 	join := func() {
-		member := newClient(append(groupOptions(group, topic), balancers)...)
+		member := newClient(append(groupOptions(group, topic), options...)...)
 		members = append(members, member)
 		running.Go(func() {
 			for {
@@ -508,7 +508,9 @@ func main() {
 	admin = kadm.NewClient(client)
 	produceChecks()
 	codecAndTimeChecks()
+	transactionChecks()
 	groupChecks()
+	consumerProtocolChecks()
 	adminChecks()
 	os.Exit(0)
 }

@@ -35,13 +35,6 @@ func newConfig() *sarama.Config {
 	return config
 }
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 func createTopic(name string, partitions int32, configs map[string]*string) (string, error) {
 	topic := checks.Fresh("sarama-" + name)
 	detail := &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: 1, ConfigEntries: configs}
@@ -85,7 +78,13 @@ func numberedMessages(topic string, values []string) []*sarama.ProducerMessage {
 
 // readAll reads partition 0 from its start.
 func readAll(topic string, count int) ([]*sarama.ConsumerMessage, error) {
-	consumer, err := sarama.NewConsumer([]string{broker}, newConfig())
+	return readIsolated(topic, count, sarama.ReadUncommitted)
+}
+
+func readIsolated(topic string, count int, level sarama.IsolationLevel) ([]*sarama.ConsumerMessage, error) {
+	config := newConfig()
+	config.Consumer.IsolationLevel = level
+	consumer, err := sarama.NewConsumer([]string{broker}, config)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +108,11 @@ func readAll(topic string, count int) ([]*sarama.ConsumerMessage, error) {
 }
 
 func expectValues(topic string, expected []string) error {
-	read, err := readAll(topic, len(expected))
+	return expectIsolated(topic, sarama.ReadUncommitted, expected...)
+}
+
+func expectIsolated(topic string, level sarama.IsolationLevel, expected ...string) error {
+	read, err := readIsolated(topic, len(expected), level)
 	if err != nil {
 		return err
 	}
@@ -241,9 +244,9 @@ func codecAndTimeChecks() {
 		}
 		var found []int64
 		for _, after := range []int64{-1, 0, 3_500, 9_000, 9_001} {
-			found = append(found, must(client.GetOffset(topic, 0, start.UnixMilli()+after)))
+			found = append(found, checks.Must(client.GetOffset(topic, 0, start.UnixMilli()+after)))
 		}
-		found = append(found, must(client.GetOffset(topic, 0, sarama.OffsetOldest)), must(client.GetOffset(topic, 0, sarama.OffsetNewest)))
+		found = append(found, checks.Must(client.GetOffset(topic, 0, sarama.OffsetOldest)), checks.Must(client.GetOffset(topic, 0, sarama.OffsetNewest)))
 		return checks.Equal(found, []int64{0, 0, 4, 9, -1, 0, 10}, "offsets")
 	})
 }
@@ -271,7 +274,7 @@ func join(group, topic string, strategy sarama.BalanceStrategy, take func(*saram
 	config := newConfig()
 	config.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{strategy}
 	ctx, stop := context.WithCancel(context.Background())
-	joined := &member{take, must(sarama.NewConsumerGroup([]string{broker}, group, config)), stop, make(chan error, 1)}
+	joined := &member{take, checks.Must(sarama.NewConsumerGroup([]string{broker}, group, config)), stop, make(chan error, 1)}
 	go func() {
 		var err error
 		for ctx.Err() == nil && err == nil {
@@ -311,7 +314,7 @@ func (s *seen) sorted() []string {
 }
 
 func committed(group string) (sum int64) {
-	offsets := must(admin.ListConsumerGroupOffsets(group, nil))
+	offsets := checks.Must(admin.ListConsumerGroupOffsets(group, nil))
 	for _, partitions := range offsets.Blocks {
 		for _, block := range partitions {
 			sum += block.Offset
@@ -371,7 +374,7 @@ func rebalance(strategy sarama.BalanceStrategy) error {
 	group, count := checks.Fresh("sarama-rebalance"), 1500
 	consumed := &seen{values: map[string]bool{}}
 	members := []*member{join(group, topic, strategy, consumed.take)}
-	producer := must(sarama.NewSyncProducer([]string{broker}, newConfig()))
+	producer := checks.Must(sarama.NewSyncProducer([]string{broker}, newConfig()))
 	for index := 0; index < count; index += 10 {
 		if err := producer.SendMessages(numberedMessages(topic, checks.Numbered(10, index))); err != nil {
 			return err
@@ -413,7 +416,7 @@ func adminChecks() {
 		if err := admin.CreatePartitions(topic, 5, nil, false); err != nil {
 			return err
 		}
-		err = checks.Until(func() bool { return must(admin.ListTopics())[topic].NumPartitions == 5 }, func() string { return "five partitions" })
+		err = checks.Until(func() bool { return checks.Must(admin.ListTopics())[topic].NumPartitions == 5 }, func() string { return "five partitions" })
 		if err != nil {
 			return err
 		}
@@ -421,7 +424,7 @@ func adminChecks() {
 			return err
 		}
 		return checks.Until(func() bool {
-			_, isThere := must(admin.ListTopics())[topic]
+			_, isThere := checks.Must(admin.ListTopics())[topic]
 			return !isThere
 		}, func() string { return "the topic is deleted" })
 	})
@@ -432,7 +435,7 @@ func adminChecks() {
 			return err
 		}
 		resource := sarama.ConfigResource{Type: sarama.TopicResource, Name: topic, ConfigNames: []string{"retention.ms"}}
-		read := func() string { return must(admin.DescribeConfig(resource))[0].Value }
+		read := func() string { return checks.Must(admin.DescribeConfig(resource))[0].Value }
 		if err := checks.Equal(read(), value, "retention.ms"); err != nil {
 			return err
 		}
@@ -485,17 +488,19 @@ func adminChecks() {
 		if err != nil {
 			return err
 		}
-		return checks.Equal([]any{must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, checks.Nodes()}, "log start offset, brokers")
+		return checks.Equal([]any{checks.Must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, checks.Nodes()}, "log start offset, brokers")
 	})
 }
 
 func main() {
 	broker = checks.Broker()
-	client = must(sarama.NewClient([]string{broker}, newConfig()))
-	admin = must(sarama.NewClusterAdmin([]string{broker}, newConfig()))
+	client = checks.Must(sarama.NewClient([]string{broker}, newConfig()))
+	admin = checks.Must(sarama.NewClusterAdmin([]string{broker}, newConfig()))
 	produceChecks()
 	codecAndTimeChecks()
+	transactionChecks()
 	groupChecks()
+	checks.Skip("KIP-848", "consumer protocol", "sarama does not implement it")
 	adminChecks()
 	os.Exit(0)
 }
