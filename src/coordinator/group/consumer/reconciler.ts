@@ -182,11 +182,17 @@ export class Reconciler {
     if (before.metadata.assignor !== subscription.metadata.assignor) this.#isTargetStale = true;
     if (isSameList(before.topics, subscription.topics)) return;
     this.#isTargetStale = true;
-    // The response must not assign a topic that the member has dropped, so the next assignment cannot be delayed.
+    // The response must not assign a topic that the member has dropped. Running the assignor early instead would let
+    // every small request cost a whole assignment.
     const topics = new Set(subscription.topics);
-    if ([...member.target].some((key) => !topics.has(this.#topics.get(topicIdOf(key))?.name ?? ""))) {
-      this.#nextAssignmentMs = -Infinity;
-    }
+    const kept = [...member.target].filter((key) => {
+      const name = this.#environment.topics.nameOf(topicIdOf(key));
+      return name === null || topics.has(name);
+    });
+    if (kept.length === member.target.size) return;
+    member.target = new Set(kept);
+    this.#epoch += 1;
+    this.storeEpoch();
   }
 
   // -- Assignment ---------------------------------------------------------------------------------------------------

@@ -86,13 +86,16 @@ test("ConsumerGroup removes a member after its rebalance timeout or its session 
   deepEqual(harness.compacted(), []);
 });
 
-test("ConsumerGroup computes at most one target per interval, unless a member drops an assigned topic", () => {
+test("ConsumerGroup computes at most one target per interval, but revokes a dropped topic immediately", () => {
   const harness = new ConsumerHarness({ groupConsumerAssignmentIntervalMs: 1_000 });
   harness.join("a");
   deepEqual([harness.join("b"), harness.beat("a", 2), harness.group.state], ["2 none", "2", "Assigning"]);
   harness.advance(1_000);
   equal(harness.beat("a", 2), "2 t:0,1");
   equal(harness.beat("a", 2, { topicNames: [], ...harness.owned() }), "4 none");
+  equal(harness.beat("b", 2), "4 t:2,3");
+  harness.advance(1_000);
+  equal(harness.beat("b", 4), "5 t:0,1,2,3");
 });
 
 test("ConsumerGroup follows topics that gain partitions or are recreated", () => {
