@@ -22,6 +22,7 @@ const TIMING_SENSITIVE = [
   "cluster_group",
   "cluster_restart",
   "exactly_once_drill",
+  "durable_streams",
   "proxies",
   "queue_drill",
   "signed_tokens",

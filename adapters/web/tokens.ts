@@ -61,16 +61,21 @@ function claimsOf({ subject, ttlSeconds, allow, url = false }: MintOptions): obj
     throw new TypeError(`allow must have 1 to ${RULES_MAX} rules, got ${allow?.length}. Use a prefix for many names`);
   }
   const rules = allow.map(ruleOf);
-  if (url && rules.some(({ operation, resource }) => operation !== "read" || resource !== "topic")) {
-    throw new TypeError("A token with url: true may only read topics. Mint a second token for other operations");
+  if (url && rules.some(({ operation, resource }) => operation !== "read" || resource === "group")) {
+    throw new TypeError(
+      "A token with url: true may only read topics and streams. Mint a second token for other operations",
+    );
   }
   const iat = Math.floor(Date.now() / 1_000);
   return { sub: subject, iat, exp: iat + ttlSeconds, rules, ...(url ? { url } : {}) };
 }
 
-function ruleOf({ operation, topic, group }: TokenRule) {
-  if ((topic === undefined) === (group === undefined)) throw new TypeError("A rule needs either a topic or a group");
-  const [resource, given] = topic === undefined ? ["group", group] : ["topic", topic];
+function ruleOf(rule: TokenRule) {
+  const [resource, ...others] = (["topic", "group", "stream"] as const).filter((each) => rule[each] !== undefined);
+  if (resource === undefined || others.length > 0) {
+    throw new TypeError("A rule needs either a topic, a group or a stream");
+  }
+  const { operation, [resource]: given } = rule;
   const name = typeof given === "string" ? given : given?.prefix;
   if (typeof name !== "string" || name === "" || name === "*") {
     throw new TypeError(`Invalid ${resource} ${JSON.stringify(given)}: expected a name other than *, or { prefix }`);

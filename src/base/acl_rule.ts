@@ -21,7 +21,7 @@ export const OPERATIONS = [
 ] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
-export const RESOURCES = ["topic", "group", "cluster", "transactional_id"] as const;
+export const RESOURCES = ["topic", "group", "cluster", "transactional_id", "stream"] as const;
 export type Resource = (typeof RESOURCES)[number];
 
 /** The name of the only resource of type `cluster`. */

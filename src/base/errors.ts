@@ -108,6 +108,12 @@ export const ERRORS = {
   unknown_transactional_id: define(404, 105, false, "The transactional id does not exist"),
   transaction_abortable: define(409, 120, false, "The transaction must be aborted"),
   unstable_offset_commit: define(409, 88, true, "An open transaction has committed an offset for the partition"),
+  forbidden_stream: define(403, null, false, "Stream authorization failed"),
+  unknown_stream: define(404, null, false, "The stream does not exist"),
+  stream_gone: define(410, null, false, "The stream was deleted and still has forks"),
+  stream_conflict: define(409, null, false, "The request conflicts with the stream's settings or sequence"),
+  stream_closed: define(409, null, false, "The stream is closed"),
+  stream_producer_fenced: define(403, null, false, "The stream's producer was fenced by a newer epoch"),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;

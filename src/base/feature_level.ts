@@ -28,6 +28,7 @@ export const FEATURES = {
   reassignmentThrottle: 1,
   signingKeys: 1,
   scheduledRecords: 1,
+  streams: 1,
   transactions: 1,
 } as const satisfies Record<string, number>;
 

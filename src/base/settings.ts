@@ -8,6 +8,7 @@ import { type Address, formatAddress, parseAddress, PEER_PORT_OFFSET } from "./a
 import { BUCKET_LIMITS } from "./tiered_storage_limits.ts";
 import { FEATURE_LEVEL_MAX } from "./feature_level.ts";
 import { LIMITS } from "./limits.ts";
+import { STREAM_LIMITS } from "./stream_limits.ts";
 import { oidcIssuers } from "./oidc_settings.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
 import { validatePushRule } from "./push_allow.ts";
@@ -111,6 +112,10 @@ export const SETTINGS = z.object({
   }),
   dashboardWrite: flag(trueOrFalse().default(false), {
     help: "Let the dashboard modify topics, configs, records and offsets. It is read-only otherwise",
+  }),
+  streamLongPollMs: flag(integer(1, 1_000 * LIMITS.httpWaitSecondsMax).default(STREAM_LIMITS.longPollMs), {
+    valueName: "MS",
+    help: "How long a long poll of a durable stream waits for data before it returns 204",
   }),
   httpIdleTimeoutMs: flag(integer(1_000, LIMITS.httpIdleMsSettableMax).default(LIMITS.httpIdleMsMax), {
     valueName: "MS",

@@ -9,6 +9,7 @@ import { LEASE_OPERATIONS, QUEUE_OPERATIONS, QUEUE_RPCS } from "./operations/que
 import { KEY_OPERATIONS, RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { SECURITY_OPERATIONS, SECURITY_RPCS } from "./operations/security.ts";
 import { SCHEDULED_OPERATIONS, SCHEDULER_RPCS } from "./operations/scheduled.ts";
+import { STREAM_OPERATIONS, STREAM_RPCS } from "./operations/streams.ts";
 import { TOPIC_OPERATIONS, TOPIC_RPCS } from "./operations/topics.ts";
 import { TRANSACTION_OPERATIONS, TRANSACTION_RPCS } from "./operations/transactions.ts";
 
@@ -21,6 +22,7 @@ export const CLIENT_OPERATIONS = {
   ...BACKUP_OPERATIONS,
   keys: KEY_OPERATIONS,
   scheduled: SCHEDULED_OPERATIONS,
+  streams: STREAM_OPERATIONS,
   groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS, queues: QUEUE_OPERATIONS },
   transactions: TRANSACTION_OPERATIONS,
   security: SECURITY_OPERATIONS,
@@ -33,6 +35,7 @@ export const INTERNAL_OPERATIONS = {
   dedup: DEDUP_RPCS,
   oneShot: ONE_SHOT_RPCS,
   scheduler: SCHEDULER_RPCS,
+  streams: STREAM_RPCS,
   topics: TOPIC_RPCS,
   groups: GROUP_RPCS,
   queues: QUEUE_RPCS,

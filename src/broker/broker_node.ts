@@ -11,10 +11,11 @@ import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { GroupService, type GroupServiceOptions } from "../coordinator/group/group_service.ts";
 import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { SchedulerService } from "../coordinator/scheduler/scheduler_service.ts";
+import { StreamService } from "../coordinator/streams/stream_service.ts";
 import { PushService } from "../coordinator/subscription/push_service.ts";
 import { OneShotExecutor } from "../coordinator/transaction/one_shot.ts";
 import { TransactionService } from "../coordinator/transaction/transaction_service.ts";
-import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../metadata/internal_topics.ts";
+import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG, STREAMS_TOPIC } from "../metadata/internal_topics.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { NodeRegistry } from "../metadata/node_registry.ts";
 import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
@@ -54,6 +55,7 @@ import { GROUP_OPERATIONS, GROUP_RPCS } from "./operations/groups.ts";
 import { DEDUP_RPCS } from "./operations/deduplication.ts";
 import { LEASE_OPERATIONS, QUEUE_RPCS, retainedOffsets } from "./operations/queues.ts";
 import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
+import { STREAM_RPCS } from "./operations/streams.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
 import { TRANSACTION_RPCS } from "./operations/transactions.ts";
 import { SHUTTING_DOWN } from "./readiness.ts";
@@ -89,6 +91,7 @@ export class BrokerNode {
   readonly transactions: TransactionService;
   readonly transactionVerifier: TransactionVerifier;
   readonly scheduler: SchedulerService;
+  readonly streams: StreamService;
   readonly push: PushService;
   readonly keyIndexes: KeyIndexes;
   readonly reassignmentReconciler: ReassignmentReconciler;
@@ -169,11 +172,9 @@ export class BrokerNode {
     const routing = { router: { sha256: platform.sha256, partitioner }, leaderOf: this.leaderOfReplica };
     this.scheduler = new SchedulerService({ ...coordinators, random, dedup: this.dedup, ...routing });
     this.push = this.#createPushService();
+    this.streams = this.#createStreamService();
     this.keyIndexes = new KeyIndexes(platform, { node: id, topics, lsm: lsmStore, partitioner, counters, onError });
-    this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
-      ...{ topics, lsm: lsmStore, counters, settings, onError },
-      retainedOffsets: (topic) => retainedOffsets(this, topic),
-    });
+    this.#maintenance = this.#createMaintenance();
 
     const view = member?.view;
     this.reassignmentReconciler = new ReassignmentReconciler({
@@ -204,6 +205,7 @@ export class BrokerNode {
     this.groups.open();
     this.transactions.open();
     this.scheduler.start();
+    this.streams.start();
     this.#phase = "serving";
     this.#maintenance.start();
     this.#warnOfLoweredMinIsr();
@@ -419,6 +421,29 @@ export class BrokerNode {
     });
   }
 
+  #createMaintenance(): Maintenance {
+    const { topics, lsmStore, counters, settings } = this;
+    return new Maintenance({ ...this.platform, clock: this.clusterClock }, {
+      ...{ topics, lsm: lsmStore, counters, settings },
+      retainedOffsets: (topic) => retainedOffsets(this, topic),
+      compactableOffset: (replica) => this.streams.compactableOffset(replica),
+      onError: (error) => this.#onBackgroundError(error),
+    });
+  }
+
+  #createStreamService(): StreamService {
+    return new StreamService({
+      topics: this.topics,
+      lsm: this.lsmStore,
+      clock: this.clusterClock,
+      random: this.platform.random,
+      compression: this.platform.compression,
+      isForkOf: (name, ...rest) =>
+        this.router.run(STREAM_RPCS.isForkOf, [STREAMS_TOPIC, this.streams.partitionOf(name)!, name, ...rest]),
+      onError: (error) => this.#onBackgroundError(error),
+    });
+  }
+
   #createPushService(): PushService {
     return new PushService({
       platform: this.platform,
@@ -518,12 +543,14 @@ export class BrokerNode {
     this.#maintenance.stop();
     this.transactions.stop();
     this.scheduler.stop();
+    const streamsClosed = this.streams.close();
     try {
       await this.topics.close(new SentinelError("shutting_down", "The broker is shutting down"));
     } finally {
       await this.#maintenance.ended;
       await this.keyIndexes.ended;
       await this.dedup.close();
+      await streamsClosed;
       try {
         await closeSharedStorage(this.#storage);
       } finally {

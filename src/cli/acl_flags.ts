@@ -30,8 +30,13 @@ export function ruleFlags(before: string) {
       isList: true,
       help: `${before} Allow Kafka transactions with this transactional id`,
     }),
+    stream: flag(textList(), {
+      valueName: "NAME",
+      isList: true,
+      help: `${before} Allow creating, writing, reading and deleting this durable stream`,
+    }),
     metrics: flag(trueOrFalse().default(false), {
-      help: `${before} Allow reading /metrics and describing all topics, groups, transactions and the cluster`,
+      help: `${before} Allow reading /metrics and describing all topics, groups, transactions, streams and the cluster`,
     }),
     rule: flag(textList(), {
       valueName: "RULE",
@@ -41,25 +46,29 @@ export function ruleFlags(before: string) {
   };
 }
 
-export const RULE_FLAGS = ["read", "write", "group", "transactionalId", "metrics", "rule"] as const;
+export const RULE_FLAGS = ["read", "write", "group", "transactionalId", "stream", "metrics", "rule"] as const;
 
 export interface RuleFlags {
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly group: readonly string[];
   readonly transactionalId: readonly string[];
+  readonly stream: readonly string[];
   readonly metrics: boolean;
   readonly rule: readonly string[];
 }
 
 /** Converts the flags to rules. Throws `invalid_parameter` if a `--rule` is malformed. */
-export function rulesOf({ read, write, group, transactionalId, metrics, rule }: RuleFlags): AclRule[] {
+export function rulesOf({ read, write, group, transactionalId, stream, metrics, rule }: RuleFlags): AclRule[] {
   return [
     ...read.map((name) => allow("read", "topic", name)),
     // Like `kafka-acls --producer`, also allow create, because the first record auto-creates the topic.
     ...write.flatMap((name) => [allow("write", "topic", name), allow("create", "topic", name)]),
     ...group.map((name) => allow("read", "group", name)),
     ...transactionalId.map((name) => allow("write", "transactional_id", name)),
+    ...stream.flatMap((name) =>
+      (["create", "write", "read", "delete"] as const).map((each) => allow(each, "stream", name))
+    ),
     ...(metrics ? onEverything("describe") : []),
     ...rule.map(ruleOf),
   ];

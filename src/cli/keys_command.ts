@@ -52,7 +52,7 @@ const SUBCOMMANDS: Subcommands<KeysFlags> = {
   flags: {
     "": CONNECTION,
     list: CONNECTION,
-    create: [...CONNECTION, "name", "read", "write", "group", "transactionalId", "rule", "maxTtl"],
+    create: [...CONNECTION, "name", "read", "write", "group", "transactionalId", "stream", "rule", "maxTtl"],
     revoke: CONNECTION,
   },
   // A key ID is twelve base64url characters, so it can start with a dash.

@@ -111,9 +111,9 @@ export class LocalReplica implements Replica, LogListener {
     this.scrubbing = log.scrubbing;
     const { compaction } = log;
     this.compaction = {
-      need: (nowMs) => compaction.need(this.#compactionBounds(nowMs)),
-      compact: (nowMs, tools, latestMs = nowMs) =>
-        compaction.compact({ ...this.#compactionBounds(nowMs), latestMs }, tools).catch((thrown: unknown) => {
+      need: (nowMs, upTo) => compaction.need(this.#compactionBounds(nowMs, upTo)),
+      compact: (nowMs, tools, latestMs = nowMs, upTo) =>
+        compaction.compact({ ...this.#compactionBounds(nowMs, upTo), latestMs }, tools).catch((thrown: unknown) => {
           if (isCorruption(thrown)) this.onCorruption(thrown);
           throw thrown;
         }),
@@ -552,10 +552,10 @@ export class LocalReplica implements Replica, LogListener {
     for (const listener of [...this.onRole]) listener();
   }
 
-  #compactionBounds(nowMs: TimestampMs): CompactionBounds {
+  #compactionBounds(nowMs: TimestampMs, limit: Offset = Infinity): CompactionBounds {
     const tombstonesBelow = this.#policy.beginCompaction?.() ?? Infinity;
     // Above the written offset the files may still hold records that a truncation or a reset is about to remove.
-    const upTo = Math.min(this.#log.lastStableOffset, this.#log.writtenOffset);
+    const upTo = Math.min(this.#log.lastStableOffset, this.#log.writtenOffset, limit);
     return { nowMs, upTo, tombstonesBelow };
   }
 

@@ -51,9 +51,10 @@ export interface AppendOptions {
 
 /** Compacts the committed part of a partition. See `LogCompaction`. */
 export interface ReplicaCompaction {
-  need(nowMs: TimestampMs): Promise<CompactionNeed | null>;
+  /** Neither method considers records at or above `upTo`. */
+  need(nowMs: TimestampMs, upTo?: Offset): Promise<CompactionNeed | null>;
   /** See `CompactionBounds` for the two times. */
-  compact(nowMs: TimestampMs, tools: CompactionTools, latestMs?: TimestampMs): Promise<CompactionResult>;
+  compact(nowMs: TimestampMs, tools: CompactionTools, latestMs?: TimestampMs, upTo?: Offset): Promise<CompactionResult>;
 }
 
 /** The leader's view of a follower. */

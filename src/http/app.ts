@@ -50,7 +50,7 @@ function honoFor(requested: string): Hono<Bindings> {
 function withRoutes(method: string): Hono<Bindings> {
   const hono = new Hono<Bindings>({ router: new RegExpRouter(), getPath: routePath });
   for (const route of ROUTES.filter((route) => route.method === method)) {
-    hono.on(route.method, route.path, (c) => {
+    hono.on(route.method, route.matchesSubpaths === true ? `${route.path}{.+}` : route.path, (c) => {
       if (route.method === "POST" && route.acceptsIdempotencyKey !== true) rejectMissingKey(c.req.raw);
       const { app, exchange } = c.env;
       const authorized = contextFor(app, route, exchange);

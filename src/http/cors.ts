@@ -18,6 +18,8 @@ import type { HttpAppOptions } from "./http_options.ts";
 
 const EXPOSED =
   "etag, idempotency-replayed, location, log-cursor, log-offset, log-partition, log-tail, log-timestamp, " +
+  "producer-epoch, producer-expected-seq, producer-received-seq, producer-seq, stream-closed, stream-cursor, " +
+  "stream-expires-at, stream-next-offset, stream-sse-data-encoding, stream-ttl, stream-up-to-date, " +
   "retry-after, www-authenticate, x-request-id";
 const ALLOWED_METHODS = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /** How long a browser may cache a preflight response. */

@@ -91,6 +91,8 @@ export interface HttpAppOptions extends RequestAuthenticator {
   readonly node?: NodeStatus;
   /** Whether the dashboard shows controls that modify state. This is not access control: the API is unaffected. */
   readonly dashboardWrite?: boolean;
+  /** How long a long poll of a durable stream waits. Default: `STREAM_LIMITS.longPollMs`. */
+  readonly streamLongPollMs?: number;
   /** Called with the unexpected exception that caused a 500 response, for logging. */
   readonly onInternalError?: (requestId: string, thrown: unknown) => void;
 }

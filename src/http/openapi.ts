@@ -71,7 +71,7 @@ function pathParameters(route: Route): Json[] {
     required: true,
     schema: name === "topic"
       ? jsonSchema(topicNameSchema, "input")
-      : name === "group" || name === "key" || name === "token" || name === "id"
+      : name === "group" || name === "stream" || name === "key" || name === "token" || name === "id"
       ? { type: "string", minLength: 1 }
       : { type: "integer", minimum: 0 },
   }));

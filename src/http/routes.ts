@@ -11,6 +11,7 @@ import {
   listAcls,
 } from "./acl_routes.ts";
 import { getCluster, getLimits, getLiveness, getMetrics, getReadiness } from "./broker_routes.ts";
+import { DURABLE_STREAM_ROUTES } from "./durable_streams/routes.ts";
 import type { Exchange } from "./exchange.ts";
 import {
   deleteGroup,
@@ -91,6 +92,8 @@ export interface Route {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** `:name` matches one path segment. */
   readonly path: string;
+  /** Whether the last parameter of `path` matches any number of segments. */
+  readonly matchesSubpaths?: boolean;
   /** The OpenAPI operation id. Also labels the route's latency metric. */
   readonly operationId: string;
   readonly summary: string;
@@ -98,7 +101,7 @@ export interface Route {
   /** The schema of a JSON or CBOR body, or `any` for raw bytes of any content type. */
   readonly body?: z.ZodType | "any";
   readonly bodyOptional?: boolean;
-  /** A permission on the path's topic or group, or on the cluster, that is checked before the body is read. */
+  /** A permission on the path's topic, group or stream, or on the cluster, that is checked before the body is read. */
   readonly bodyAcl?: readonly [Operation, Resource];
   /** Whether the body may also be NDJSON, with one record per line. */
   readonly acceptsNdjson?: boolean;
@@ -540,6 +543,7 @@ export const ROUTES: readonly Route[] = [
     otherTypes: ["text/html"],
     handle: getHome,
   },
+  ...DURABLE_STREAM_ROUTES,
   {
     method: "GET",
     path: "/livez",

@@ -14,10 +14,14 @@ export const SCHEDULED_TOPIC = "__scheduled";
 /** Stores the state of each transactional id. Its format differs from that of Kafka's `__transaction_state`. */
 export const TRANSACTIONS_TOPIC = "__transactions";
 
+/** Stores all Durable Streams, keyed by name. Only a tombstone lets compaction remove the records of a key. */
+export const STREAMS_TOPIC = "__streams";
+
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   OFFSETS_TOPIC,
   IDEMPOTENCY_TOPIC,
   SCHEDULED_TOPIC,
+  STREAMS_TOPIC,
   TRANSACTIONS_TOPIC,
 ]);
 
@@ -25,6 +29,7 @@ export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
 const CONTENTS: ReadonlyMap<string, string> = new Map([
   [OFFSETS_TOPIC, "committed offsets"],
   [SCHEDULED_TOPIC, "scheduled records"],
+  [STREAMS_TOPIC, "streams"],
   [TRANSACTIONS_TOPIC, "the outcome of transactions"],
 ]);
 
@@ -53,6 +58,9 @@ export const TRANSACTIONS_TOPIC_CONFIG: TopicConfig = {
   "delete.retention.ms": "3600000",
   "segment.bytes": "16777216",
 };
+
+/** The compaction lag bounds how long the records of a deleted stream stay in the log. */
+export const STREAMS_TOPIC_CONFIG: TopicConfig = { ...SCHEDULED_TOPIC_CONFIG, "max.compaction.lag.ms": "86400000" };
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name);
@@ -86,7 +94,9 @@ export function assertSafeInternalConfig(topic: string, before: TopicConfig, aft
   };
   check("cleanup.policy", (value) => value === "compact", "compact");
   check("durability", (value) => value === "fsync" || (value === undefined && topic !== TRANSACTIONS_TOPIC), "fsync");
-  if (topic === SCHEDULED_TOPIC) check("compression.type", (value) => value === "producer", "producer");
+  if (topic === SCHEDULED_TOPIC || topic === STREAMS_TOPIC) {
+    check("compression.type", (value) => value === "producer", "producer");
+  }
   // Retention has no effect on a topic that is only compacted.
   if (after["cleanup.policy"] === "compact") return;
   check("retention.bytes", (value) => value === undefined || value === "-1", "-1");

@@ -296,6 +296,14 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
   };
 }
 
+/** Returns the settings with `CompactionSettings.keepsHistory`, which no topic config selects. */
+export function keepingHistory(settings: TopicSettings): TopicSettings {
+  const { replica, replica: { log } } = settings;
+  if (log.compaction === undefined) return settings;
+  const compaction = { ...log.compaction, keepsHistory: true };
+  return { ...settings, replica: { ...replica, log: { ...log, compaction } } };
+}
+
 /**
  * `retention.*` applies to the entire log and `local.retention.*` to the local log. A local value of -2 means the same
  * as `retention.*`.

@@ -94,7 +94,8 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       "Delayed records that this node has appended to their topics",
       counters.scheduledRecordsPublished,
     ) +
-    transactionFamilies(broker) + compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) +
+    streamFamilies(broker) + transactionFamilies(broker) + compactionFamilies(counters) + scrubFamilies(counters) +
+    bucketFamilies(counters) +
     keyFamilies(counters) +
     lsmFamilies(lsm);
 }
@@ -109,6 +110,15 @@ function httpFamilies({ httpRequestsInFlight, httpLongPolls, httpResponseBufferB
       "Memory held by HTTP responses that clients have not yet read",
       httpResponseBufferBytes,
     );
+}
+
+function streamFamilies({ streams: { ownStats } }: BrokerApi): string {
+  const { streams, waitingReaders, appends, appendedBytes, expired } = ownStats;
+  return gauge("sentinel_streams", "Durable streams in the partitions that this node leads", streams) +
+    gauge("sentinel_stream_readers", "Live readers that are waiting for those streams", waitingReaders) +
+    counter("sentinel_stream_appends_total", "Appends to durable streams that this node has accepted", appends) +
+    counter("sentinel_stream_appended_bytes_total", "Size of the messages of those appends", appendedBytes) +
+    counter("sentinel_streams_expired_total", "Durable streams that this node has deleted after they expired", expired);
 }
 
 function transactionFamilies({ transactions: { stats } }: BrokerApi): string {

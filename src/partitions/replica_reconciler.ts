@@ -18,7 +18,9 @@ import type { Clock } from "../platform/clock.ts";
 import { inParallel, KeyedMutex } from "../base/async.ts";
 import { partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError, tryStorageWork } from "./replica_files.ts";
 import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
+import { STREAMS_TOPIC } from "../metadata/internal_topics.ts";
 import {
+  keepingHistory,
   reportedConfig,
   type TopicConfigDefaults,
   type TopicSettings,
@@ -352,7 +354,8 @@ export class ReplicaReconciler {
 
   #settingsOf({ name, config }: TopicEntry): TopicSettings {
     const { brokerConfigs, configDefaults } = this.#options;
-    return topicSettings({ ...brokerConfigs.inheritedBy(name), ...config }, configDefaults);
+    const settings = topicSettings({ ...brokerConfigs.inheritedBy(name), ...config }, configDefaults);
+    return name === STREAMS_TOPIC ? keepingHistory(settings) : settings;
   }
 
   // -- Files (serialized per topic) -----------------------------------------------------------------------------------

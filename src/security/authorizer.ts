@@ -116,6 +116,7 @@ const FORBIDDEN = {
   group: "forbidden_group",
   cluster: "forbidden_cluster",
   transactional_id: "forbidden_transactional_id",
+  stream: "forbidden_stream",
 } as const;
 
 /** Returns the error for a denied request. It names the required operation and resource. */

@@ -221,9 +221,9 @@ export function assertAllowedInUrl(token: VerifiedToken | null, nowMs: number): 
     throw invalid("access_token requires a minted token with url: true. Send others in the Authorization header");
   }
   const isReadOnly = token.minted.rules.every(({ permission, operation, resource }) =>
-    permission === "deny" || (operation === "read" && resource === "topic")
+    permission === "deny" || (operation === "read" && (resource === "topic" || resource === "stream"))
   );
-  if (!isReadOnly) throw invalid("a token in a URL may only read topics");
+  if (!isReadOnly) throw invalid("a token in a URL may only read topics and streams");
   const leftMs = token.expiresMs - nowMs;
   if (leftMs <= LIMITS.urlTokenMsMax + LIMITS.jwtClockSkewMs) return;
   throw invalid(

@@ -512,6 +512,7 @@ class ServerParts implements Server {
         ...(usage === undefined ? {} : { usage }),
       },
       dashboardWrite: this.#settings.dashboardWrite,
+      streamLongPollMs: this.#settings.streamLongPollMs,
       corsOrigins: corsOrigin,
       ...(httpName === undefined ? {} : { httpName }),
     });

@@ -82,4 +82,6 @@ export interface CompactionSettings {
   readonly lagMsMax: number;
   /** `dedup.window.ms`: how long the header of a batch with a deduplication id is retained. Default: 0. */
   readonly dedupWindowMs?: number;
+  /** If set, a record is removed only by a later tombstone of its key, and not by a later value. */
+  readonly keepsHistory?: boolean;
 }

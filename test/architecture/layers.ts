@@ -47,6 +47,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "records",
     "platform",
     "storage",
+    "storage/lsm_log",
     "cluster",
     "metadata",
     "security",

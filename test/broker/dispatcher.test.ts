@@ -21,6 +21,7 @@ const RPC_NAMES = words(`
   raiseFeatureLevel reassign reassignmentProgress removeNode removePasswords reportNode retryDeadLetters revokeToken
   createSigningKey removeSigningKey reportBackup
   cancelScheduled listScheduled schedule
+  appendToStream copyStream createStream deleteStream describeStream isStreamFork readStream
   acquireLeases configureQueue listDeadLetters pauseQueue purgeDeadLetters queueStatus redriveDeadLetters
   retainedOffsets updateLeases
   abortInPartition abortTransaction addGroupToTransaction addPartitionsToTransaction describeTransaction endTransaction

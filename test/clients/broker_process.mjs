@@ -72,8 +72,16 @@ export const IS_CLUSTER = process.env.SENTINEL_TEST_NODES === "3";
  * Like `startBroker`, but starts three nodes under `dataPath` if `IS_CLUSTER`. Clients bootstrap from the last node
  * only.
  */
-export async function startNodes(runtime, { dataPath, args = [] } = {}) {
-  if (!IS_CLUSTER) return await startBroker(runtime, { dataPath, args });
+export function startNodes(runtime, options = {}) {
+  return (IS_CLUSTER ? startCluster : startBroker)(runtime, options);
+}
+
+/**
+ * Starts three nodes. The result describes the last one, and lists all of them in `nodes`.
+ * @param {string} runtime
+ * @param {{ dataPath?: string, args?: readonly string[] }} options
+ */
+export async function startCluster(runtime, { dataPath, args = [] } = {}) {
   const ports = await freePorts(3);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(",");
   const nodes = await Promise.all(
@@ -84,7 +92,7 @@ export async function startNodes(runtime, { dataPath, args = [] } = {}) {
       })
     ),
   );
-  return { ...nodes.at(-1), stop: () => Promise.all(nodes.map((node) => node.stop())) };
+  return { ...nodes.at(-1), nodes, stop: () => Promise.all(nodes.map((node) => node.stop())) };
 }
 
 /** Returns `count` free ports whose peer ports are also free. */

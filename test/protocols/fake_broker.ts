@@ -71,6 +71,14 @@ export class FakeBroker implements BrokerApi {
   groups: GroupsApi = NO_GROUPS;
   readonly isFeatureEnabled = (): boolean => true;
   readonly security = NO_SECURITY;
+  readonly streams: BrokerApi["streams"] = {
+    create: noStreams,
+    append: noStreams,
+    delete: noStreams,
+    describe: noStreams,
+    read: () => ({ result: noStreams(), cancel: () => {} }),
+    ownStats: { streams: 0, waitingReaders: 0, appends: 0, appendedBytes: 0, expired: 0 },
+  };
   readonly scheduled: BrokerApi["scheduled"] = {
     produce: () => Promise.reject(new SentinelError("unsupported_version", "The fake broker does not delay records")),
     list: async () => ({ records: [], total: 0, hasMore: false }),
@@ -538,4 +546,8 @@ function emptyPartition(): FakePartition {
 
 function noTransactions(): Promise<never> {
   return Promise.reject(new SentinelError("coordinator_unavailable", "The fake broker has no transaction coordinator"));
+}
+
+function noStreams(): Promise<never> {
+  return Promise.reject(new SentinelError("unknown_stream", "The fake broker has no streams"));
 }

@@ -43,6 +43,12 @@ const EQUIVALENT_ACLS: Readonly<Record<string, readonly (readonly [Operation, Re
   "write topic": [["idempotent_write", "cluster"]],
 };
 
+/** The resources that have only a few operations. */
+const CHECKED_OPERATIONS: Partial<Record<Resource, readonly Operation[]>> = {
+  transactional_id: ["write", "describe"],
+  stream: ["create", "write", "read", "delete"],
+};
+
 function allBut(operation: Operation, resource: Resource): AclRule[] {
   const rule = (permission: "allow" | "deny", what: Operation | "all", on: Resource): AclRule => ({
     permission,
@@ -148,7 +154,7 @@ for (const principal of PRINCIPALS) {
     const salted = { mechanism: "SCRAM-SHA-256", iterations: 4_096, salt: new Uint8Array(8) } as const;
     await broker.security.setPasswords("app", [{ ...salted, saltedPassword: new Uint8Array(32) }]);
     for (const resource of RESOURCES) {
-      for (const operation of resource === "transactional_id" ? ["write", "describe"] as const : OPERATIONS) {
+      for (const operation of CHECKED_OPERATIONS[resource] ?? OPERATIONS) {
         const permission = `${operation} ${resource}`;
         const view = await brokerFor(authenticator, broker.security, principal, allBut(operation, resource));
         const mismatches: string[] = [];

@@ -255,6 +255,8 @@ export const HTTP_BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics/:topic/records": { key: "a", value: "a" },
   "POST /v1/topics/:topic/raw": "a",
   "PUT /v1/topics/:topic": {},
+  "PUT /v1/stream/:stream": {},
+  "POST /v1/stream/:stream": {},
   "PATCH /v1/topics/:topic": { partitions: 3, config: {} },
   "POST /v1/acls": { acls: [{ principal: "User:a", operation: "read", resource: "topic", name: "a" }] },
   "POST /v1/signing-keys": {

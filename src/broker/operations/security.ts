@@ -48,6 +48,7 @@ export const SECURITY_OPERATIONS = {
       if (request.rules.some(({ resource }) => resource === "transactional_id")) {
         await node.requireFeature("transactions", "create a token with a rule for transactional ids");
       }
+      await requireStreamsFeature(node, request.rules);
       return await node.security.createToken(request);
     },
     acl: onCluster("alter"),
@@ -75,6 +76,7 @@ export const SECURITY_OPERATIONS = {
   createSigningKey: operation({
     handle: async (node: BrokerNode, request: NewSigningKey) => {
       await node.requireFeature("signingKeys", "create a signing key");
+      await requireStreamsFeature(node, request.rules);
       return await node.router.run(SECURITY_RPCS.createSigningKey, [request]);
     },
     acl: onCluster("alter"),
@@ -134,7 +136,10 @@ export const SECURITY_OPERATIONS = {
   }),
 
   createAcls: operation({
-    handle: (node: BrokerNode, acls: readonly Acl[]) => node.security.createAcls(acls),
+    handle: async (node: BrokerNode, acls: readonly Acl[]) => {
+      await requireStreamsFeature(node, acls);
+      return await node.security.createAcls(acls);
+    },
     acl: onCluster("alter"),
     route: "controller",
     rpcName: "createAcls",
@@ -185,3 +190,10 @@ export const SECURITY_RPCS = {
     awaitMetadata: "this_node",
   }),
 };
+
+/** An older node could not load a rule for streams. */
+async function requireStreamsFeature(node: BrokerNode, rules: readonly Pick<Acl, "resource">[]): Promise<void> {
+  if (rules.some(({ resource }) => resource === "stream")) {
+    await node.requireFeature("streams", "add a rule for streams");
+  }
+}

@@ -15,10 +15,16 @@ export type TokenOperation =
   | "alter_configs"
   | "all";
 
-/** Allows one operation on topics or on consumer groups. */
+/** Allows one operation on topics, on consumer groups or on durable streams. */
 export type TokenRule =
-  | { readonly operation: TokenOperation; readonly topic: NamePattern; readonly group?: never }
-  | { readonly operation: TokenOperation; readonly group: NamePattern; readonly topic?: never };
+  | { readonly operation: TokenOperation; readonly topic: NamePattern; readonly group?: never; readonly stream?: never }
+  | { readonly operation: TokenOperation; readonly group: NamePattern; readonly topic?: never; readonly stream?: never }
+  | {
+    readonly operation: TokenOperation;
+    readonly stream: NamePattern;
+    readonly topic?: never;
+    readonly group?: never;
+  };
 
 /** Options for `mintToken`. */
 export interface MintOptions {
@@ -28,6 +34,6 @@ export interface MintOptions {
   readonly ttlSeconds: number;
   /** 1 to 16 rules. A request must be allowed by both these rules and those of the signing key. */
   readonly allow: readonly TokenRule[];
-  /** Lets the token be sent as `?access_token=`. It may then only read topics, and last at most 900 seconds. */
+  /** Lets the token be sent as `?access_token=`. It may then only read topics and streams, and last at most 900 seconds. */
   readonly url?: boolean | undefined;
 }

@@ -25,6 +25,8 @@ export interface CoordinatorStateMachine<R> extends ReplayTarget<R> {
 
 export interface CoordinatorShardOptions<R, M> extends Omit<InternalLogOptions<R>, "epoch"> {
   readonly createStateMachine: (log: InternalLog<R>) => M;
+  /** Set if the state machine loads its state from an index in `prepare`, and needs no records. */
+  readonly skipsReplay?: boolean;
 }
 
 /** The state machine of one leader epoch. */
@@ -126,10 +128,12 @@ export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
       return term.machine;
     };
     try {
-      await log.replay({
-        restore: (record) => current().restore(record),
-        restoreInvalid: (tombstone, timestamp) => current().restoreInvalid(tombstone, timestamp),
-      });
+      if (this.#options.skipsReplay !== true) {
+        await log.replay({
+          restore: (record) => current().restore(record),
+          restoreInvalid: (tombstone, timestamp) => current().restoreInvalid(tombstone, timestamp),
+        });
+      }
     } catch (thrown) {
       if (this.#term !== term) return;
       term.error = "coordinator_unavailable";

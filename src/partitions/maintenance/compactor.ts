@@ -6,7 +6,7 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { partitionName } from "../../base/ids.ts";
+import { type Offset, partitionName } from "../../base/ids.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import { type Cancel, type Clock, expiryTimeOf, timeBoundsOf } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -19,6 +19,8 @@ export interface CompactorOptions {
   readonly topics: TopicRegistry;
   readonly counters: BrokerCounters;
   readonly everyMs: number;
+  /** The offset below which a replica may be compacted. Default: no limit. */
+  readonly compactableOffset?: ((replica: Replica) => Offset) | undefined;
   /** Called when a partition cannot be compacted. The partition is retried after a backoff. */
   readonly onFailure: (error: SentinelError) => void;
 }
@@ -82,7 +84,7 @@ export class Compactor implements MaintenanceTask {
       if (this.#isStopping) return [];
       if (done.has(replica) || this.#isBackingOff(replica)) continue;
       try {
-        const need = await replica.compaction?.need(nowMs) ?? null;
+        const need = await replica.compaction?.need(nowMs, this.#options.compactableOffset?.(replica)) ?? null;
         if (need?.isDue && need.dirtyRatio > 0) found.push({ replica, dirtyRatio: need.dirtyRatio });
       } catch (thrown) {
         this.#recordFailure(replica, thrown);
@@ -106,7 +108,8 @@ export class Compactor implements MaintenanceTask {
     if (time === null) return false;
     const startedMs = clock.monotonicMs();
     try {
-      const result = await replica.compaction!.compact(time.earliestMs, this.#tools, time.latestMs);
+      const upTo = this.#options.compactableOffset?.(replica);
+      const result = await replica.compaction!.compact(time.earliestMs, this.#tools, time.latestMs, upTo);
       counters.compactionReadBytes += result.readBytes;
       counters.compactionWrittenBytes += result.writtenBytes;
       counters.compactionRemovedRecords += result.removedRecords;

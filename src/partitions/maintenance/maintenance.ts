@@ -6,7 +6,7 @@ import { type Cancel, type Clock, expiryTimeOf } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Topic, TopicRegistry } from "../topic_registry.ts";
 import type { BrokerCounters } from "../types.ts";
-import { Compactor } from "./compactor.ts";
+import { Compactor, type CompactorOptions } from "./compactor.ts";
 import { Scrubber, type ScrubSource } from "./scrubber.ts";
 
 /**
@@ -23,6 +23,7 @@ export interface MaintenanceOptions {
   readonly counters: BrokerCounters;
   readonly settings: Settings;
   readonly retainedOffsets: RetainedOffsets;
+  readonly compactableOffset?: CompactorOptions["compactableOffset"];
   /** Receives background errors that belong to no request. */
   readonly onError: (error: SentinelError) => void;
 }
@@ -30,7 +31,8 @@ export interface MaintenanceOptions {
 export class Maintenance {
   readonly #tasks: readonly MaintenanceTask[];
 
-  constructor(platform: Platform, { topics, lsm, counters, settings, retainedOffsets, onError }: MaintenanceOptions) {
+  constructor(platform: Platform, options: MaintenanceOptions) {
+    const { topics, lsm, counters, settings, retainedOffsets, compactableOffset, onError } = options;
     const { clock } = platform;
     const tasks: MaintenanceTask[] = [
       new Retention({
@@ -45,7 +47,13 @@ export class Maintenance {
         everyMs: settings.retentionCheckMs,
         onError: () => counters.errors += 1,
       }),
-      new Compactor(platform, { topics, counters, everyMs: settings.compactionCheckMs, onFailure: onError }),
+      new Compactor(platform, {
+        topics,
+        counters,
+        compactableOffset,
+        everyMs: settings.compactionCheckMs,
+        onFailure: onError,
+      }),
     ];
     if (settings.scrubBytesPerSecond > 0 && !settings.memory) {
       tasks.push(

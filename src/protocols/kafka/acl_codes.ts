@@ -51,6 +51,7 @@ const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
   topic: ["read", "write", "create", "delete", "alter", "describe", "describe_configs", "alter_configs"],
   group: ["read", "delete", "describe", "describe_configs", "alter_configs"],
   transactional_id: ["write", "describe"],
+  stream: ["read", "write", "create", "delete", "describe"],
   cluster: [
     "create",
     "alter",

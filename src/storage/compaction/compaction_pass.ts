@@ -76,7 +76,9 @@ export class CompactionPass<Kind extends CompactableSegment> {
     const { keysMax = LIMITS.compactionKeysMax, keyBytesMax = LIMITS.compactionKeyBytesMax, seed } = options.tools;
     const { firstDirty, segments } = options.plan;
     const dirtyCount = Math.max(0, segments.at(-1)!.endOffset - firstDirty);
-    const marked = { from: firstDirty, count: Math.min(dirtyCount, LIMITS.compactionMarksMax) };
+    // Marks require that every record is put into the map.
+    const marksMax = options.settings.keepsHistory === true ? 0 : LIMITS.compactionMarksMax;
+    const marked = { from: firstDirty, count: Math.min(dirtyCount, marksMax) };
     this.#keys = new OffsetMap({ keysMax, bytesMax: keyBytesMax, marked }, seed);
   }
 
@@ -131,7 +133,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
   }
 
   async #putKeys(batch: RecordBatch): Promise<Offset | null> {
-    const { plan, tools, throttle } = this.#options;
+    const { plan, settings, tools, throttle } = this.#options;
     const decompressed = await tryDecompress(batch, tools.compression);
     // A key in an unreadable batch must not supersede an older record.
     if (decompressed === null || !(await this.#isReadable(batch, decompressed))) return null;
@@ -139,6 +141,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
     while (cursor.next()) {
       const { keyStart, keyBytes, offset } = cursor;
       const isPut = keyBytes < 0 || offset < plan.firstDirty ||
+        (settings.keepsHistory === true && !cursor.isTombstone) ||
         this.#keys.put(cursor.bytes, keyStart, keyStart + keyBytes, offset);
       if (!isPut) return offset;
       const pause = throttle.spend(cursor.end - cursor.start);

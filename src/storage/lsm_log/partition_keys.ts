@@ -11,6 +11,7 @@
  *     time            the segment's baseOffset u64, timestamp u64
  *     keyIndexEntry   the key index's encoding of the record key
  *     dedupEntry      see `partitions/dedup/dedup_store.ts`
+ *     streamEntry     see `coordinator/streams/stream_store.ts`
  *
  * Batches are keyed by last offset, so the batch that contains an offset is the first one at or after that offset.
  */
@@ -29,6 +30,8 @@ const KINDS = {
   keyIndexEntry: 65,
   dedupState: 66,
   dedupEntry: 67,
+  streamProgress: 68,
+  streamEntry: 69,
 } as const;
 export const TOPIC_ID_BYTES = 16;
 const KIND_AT = TOPIC_ID_BYTES + 4;
@@ -127,6 +130,24 @@ export class PartitionKeys {
   /** The range of the entire deduplication index: its state and its entries. */
   get dedupIndex(): KeyRange {
     return { from: this.#key(KINDS.dedupState), to: this.#key(KINDS.dedupEntry + 1) };
+  }
+
+  /** The key for the stream index's progress. Like `keyIndexState`, it sorts before the entries. */
+  get streamProgress(): Uint8Array {
+    return this.#key(KINDS.streamProgress);
+  }
+
+  streamEntry(suffix: Uint8Array): Uint8Array {
+    const key = new Uint8Array(PREFIX_BYTES + suffix.length);
+    key.set(this.#prefix);
+    key[KIND_AT] = KINDS.streamEntry;
+    key.set(suffix, PREFIX_BYTES);
+    return key;
+  }
+
+  /** The range of the entire stream index: its progress and its entries. */
+  get streamIndex(): KeyRange {
+    return { from: this.#key(KINDS.streamProgress), to: this.#key(KINDS.streamEntry + 1) };
   }
 
   /** The range of all keys of the partition. */

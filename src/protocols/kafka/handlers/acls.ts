@@ -38,7 +38,7 @@ export const describeAclsHandler = defineHandler(describeAclsApi, {
     const filter = filterOf(request);
     // Query even if the filter cannot match, because SECURITY_DISABLED and authorization errors take precedence.
     const { acls } = broker.security.acls(filter ?? {});
-    return { throttleTimeMs: 0, ...NONE, resources: byResource(filter === null ? [] : acls) };
+    return { throttleTimeMs: 0, ...NONE, resources: byResource(filter === null ? [] : acls.filter(hasKafkaType)) };
   },
   fail: (_request, { errorCode, errorMessage }) => {
     const isDisabled = errorCode === KAFKA_ERRORS.SECURITY_DISABLED;
@@ -69,7 +69,11 @@ export const deleteAclsHandler = defineHandler(deleteAclsApi, {
       if (filter === null) return { ...invalid("Unknown patternFilter."), matchingAcls: [] };
       return {
         ...NONE,
-        matchingAcls: removed.next().value!.map((acl) => ({ ...NONE, ...patternOf(acl), ...entryOf(acl) })),
+        matchingAcls: removed.next().value!.filter(hasKafkaType).map((acl) => ({
+          ...NONE,
+          ...patternOf(acl),
+          ...entryOf(acl),
+        })),
       };
     });
     return { throttleTimeMs: 0, filterResults };
@@ -155,9 +159,14 @@ function disabledOr(error: AdminError): AdminError {
   return error.errorCode === KAFKA_ERRORS.SECURITY_DISABLED ? { ...error, errorMessage: `${DISABLED}.` } : error;
 }
 
+/** Kafka has no code for streams, and its clients fail on a response with an unknown resource type. */
+function hasKafkaType({ resource }: Acl): boolean {
+  return resource !== "stream";
+}
+
 function patternOf({ resource, name, pattern }: Acl) {
   return {
-    resourceType: toCode(ACL_RESOURCE_TYPES, resource),
+    resourceType: toCode<string>(ACL_RESOURCE_TYPES, resource),
     resourceName: name,
     patternType: toCode(ACL_PATTERN_TYPES, pattern),
   };
