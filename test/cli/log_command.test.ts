@@ -3,7 +3,10 @@ import { writeFile } from "node:fs/promises";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { CliParts } from "../../src/cli/main.ts";
+import { serverCommands } from "../../src/cli/server_commands.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { BROKER_SETTINGS, openBroker } from "../broker/broker_fixture.ts";
+import { appendToReplica, OrdersHook } from "../storage/transaction_fixture.ts";
 import { cli, noParts } from "./cli_run.ts";
 
 /** Fake log tools that report `lines` and then return the result in `end`. */
@@ -60,4 +63,26 @@ test("log rejects missing paths and unknown subcommands", async () => {
   equal((await cli(["log", "dump", directory.path])).code, 2);
   equal((await cli(["log", "verify", `${directory.path}/x`])).code, 2);
   equal((await cli(["log", "--help"])).code, 0);
+});
+
+test("log dump names transaction markers, and log verify accepts them", async () => {
+  const hook = new OrdersHook();
+  const { broker, disk } = await openBroker({ commitPolicyOf: hook.commitPolicyOf });
+  await broker.createTopic("orders", { partitions: 1 });
+  await appendToReplica(hook.replica, "7:a 7:abort 7:b 7:commit 8:c");
+  await broker.close();
+  const { logTools } = serverCommands(() => disk);
+  const lines: string[] = [];
+  const onLine = (line: string): void => void lines.push(line);
+  const { data } = BROKER_SETTINGS;
+  const { isIntact } = await logTools.verifyDataDirectory(disk, data, { onFinding: onLine, onProgress() {} });
+  deepEqual([isIntact, lines], [true, []]);
+  equal(await logTools.dumpSegment(disk, `${data}/orders-0/00000000000000000000.log`, onLine), true);
+  deepEqual(lines.map((line) => / transactional producerId: (\d) producerEpoch: 0(.*)/.exec(line)?.slice(1).join("")), [
+    "7",
+    "7 marker: abort",
+    "7",
+    "7 marker: commit",
+    "8",
+  ]);
 });
