@@ -118,7 +118,7 @@ export class GroundTruth {
     const replica = host?.replicas.get(group);
     const problem = host === undefined
       ? "has lost its disk"
-      : host.broker === null || host.process!.events.isStopped
+      : !host.isReplicating || host.process!.events.isStopped
       ? "is not running"
       : replica === undefined || replica.isClosed
       ? "has no open replica"

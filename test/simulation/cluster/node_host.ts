@@ -37,6 +37,8 @@ export class NodeHost extends Host<Broker> {
   /** The replicas that the latest process has opened, by Raft group. */
   readonly replicas = new Map<string, HostedReplica>();
   member: ClusterMember | null = null;
+  /** The process that has opened its broker and is still waiting for the bucket. Its replicas already vote. */
+  awaitingBucket: SimulatedProcess | null = null;
   /** Null until the node on the current disk has joined the cluster. */
   nodeId: NodeId | null = null;
   /** The `--feature-level-max` of the next startup. */
@@ -81,6 +83,11 @@ export class NodeHost extends Host<Broker> {
 
   get broker(): Broker | null {
     return this.running;
+  }
+
+  /** Whether the replicas of the current process are open. */
+  get isReplicating(): boolean {
+    return this.broker !== null || (this.process !== null && this.process === this.awaitingBucket);
   }
 
   /** The highest metadata offset observed on this host, in the current process or an earlier one. */

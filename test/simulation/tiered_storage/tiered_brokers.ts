@@ -33,10 +33,11 @@ export class TieredBrokers {
     await tier.acquire();
     const opened = await Broker.open(platform, settings, { ...hooks, tier });
     this.#tiers.set(opened.broker, tier);
+    const host = this.#world.hosts.find(({ name }) => name === settings.host)!;
+    if (host.process?.platform === platform) host.awaitingBucket = host.process;
     await tier.start(opened.broker).catch((thrown: unknown) => {
       // A broker fails to start if it has never been able to reach its bucket.
-      this.#world.hosts.find(({ name }) => name === settings.host)!.needsRestart ||=
-        asSentinelError(thrown).definition.retryable;
+      host.needsRestart ||= asSentinelError(thrown).definition.retryable;
       throw thrown;
     });
     return opened;
