@@ -75,7 +75,7 @@ export const ERRORS = {
   unknown_member: define(409, 25, false, "Unknown group member"),
   invalid_session_timeout: define(422, 26, false, "Session timeout out of range"),
   rebalance_in_progress: define(409, 27, false, "The group is rebalancing"),
-  group_not_empty: define(409, 68, false, "The group is not empty"),
+  group_not_empty: define(409, 68, false, "The group has members, leases, queue settings or an open transaction"),
   unknown_group: define(404, 69, false, "The group does not exist"),
   member_id_required: define(409, 79, false, "The member must rejoin with its assigned member id"),
   group_full: define(409, 81, false, "The group has reached its maximum size"),

@@ -10,6 +10,11 @@ export type PartitionId = number;
 export type NodeId = number;
 /** Kafka's producer id, an i64. */
 export type ProducerId = bigint;
+/**
+ * Transactional producers have the ids from this value to twice this value (exclusive), so that a partition recognizes
+ * them without any state. These are still safe integers.
+ */
+export const TRANSACTIONAL_PRODUCER_ID_MIN: ProducerId = 2n ** 52n;
 /** Milliseconds since 1970-01-01T00:00Z. */
 export type TimestampMs = number;
 

@@ -1,6 +1,6 @@
 import { type Feature, FEATURES } from "../base/feature_level.ts";
 import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
-import type { NodeId, PartitionId } from "../base/ids.ts";
+import { type NodeId, type PartitionId, type ProducerId, TRANSACTIONAL_PRODUCER_ID_MIN } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import { BufferPool } from "../bytes/buffer_pool.ts";
@@ -392,6 +392,10 @@ export class BrokerNode {
     });
   }
 
+  async #allocateTransactionalProducerId(): Promise<ProducerId> {
+    return TRANSACTIONAL_PRODUCER_ID_MIN + await this.router.run(RECORD_RPCS.nextProducerId, []);
+  }
+
   #createTransactionService(): TransactionService {
     const { router } = this;
     return new TransactionService({
@@ -400,7 +404,7 @@ export class BrokerNode {
       compression: this.platform.compression,
       settings: this.settings,
       requireFeature: () => this.requireFeature("transactions", "use transactions"),
-      allocateProducerId: () => router.run(RECORD_RPCS.nextProducerId, []),
+      allocateProducerId: () => this.#allocateTransactionalProducerId(),
       writeTxnMarker: (...args) => router.run(TRANSACTION_RPCS.writeTxnMarker, args),
       completeGroup: (...args) => router.run(GROUP_RPCS.completeGroupTransaction, args),
       onError: (error) => this.#onBackgroundError(error),
@@ -411,7 +415,7 @@ export class BrokerNode {
     const { router } = this;
     return new OneShotExecutor({
       clock: this.clusterClock,
-      allocateProducerId: () => router.run(RECORD_RPCS.nextProducerId, []),
+      allocateProducerId: () => this.#allocateTransactionalProducerId(),
       route: ({ topic, records }) => {
         const known = mustGet(this.topics, topic);
         return { topicId: known.entry.topicId, runs: this.produceService.routeAndValidate(known, records) };

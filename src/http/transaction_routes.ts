@@ -3,7 +3,7 @@ import { z } from "zod";
 import { type FieldError, SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import { parseLeaseToken } from "../coordinator/group/lease/types.ts";
+import { type LeaseAck, parseLeaseToken } from "../coordinator/group/lease/types.ts";
 import type { TransactionWrite } from "../coordinator/transaction/one_shot.ts";
 import { assertTopicName } from "../metadata/topic_name.ts";
 import { findRawWriteValues } from "../records/raw_json.ts";
@@ -13,8 +13,9 @@ import { groupOf } from "./group_routes.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { leaseAckSchema } from "./lease_routes.ts";
 import { idempotencyKeyOf } from "./produce_routes.ts";
+import { queryReader } from "./query.ts";
 import { readDocument, REPORTED_ERRORS_MAX, validated } from "./request_body.ts";
-import { recordSchema, topicNameSchema } from "./schemas.ts";
+import { noQuerySchema, recordSchema, topicNameSchema } from "./schemas.ts";
 
 function bodySchemaOf<Record extends z.ZodType>(record: Record) {
   return z.strictObject({
@@ -43,7 +44,14 @@ export const transactionResultSchema = z.lazy(() =>
   })
 );
 
+const readNoQuery = queryReader(noQuerySchema);
+
 export async function executeTransaction(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+  readNoQuery(exchange.request.url);
+  if (exchange.request.headers.has("if-match")) {
+    const detail = "If-Match cannot be used with a transaction. For a conditional append, send a produce request";
+    throw new SentinelError("invalid_parameter", detail);
+  }
   const header = idempotencyKeyOf(exchange);
   app.broker.authorizeTransactions();
   const { fingerprint, ...body } = await readTransaction(app, exchange);
@@ -89,16 +97,32 @@ async function readTransaction(app: HttpAppContext, exchange: Exchange) {
     return { topic, records: decoded };
   });
   if (errors.length > 0) {
-    const detail = `${errors.length} records are invalid. First error at ${errors[0]!.pointer}: ${errors[0]!.detail}`;
+    const detail = `${errors.length} of ${count} records are invalid. First error at ${errors[0]!.pointer}: ${
+      errors[0]!.detail
+    }`;
     throw new SentinelError("invalid_record", detail, { errors: errors.slice(0, REPORTED_ERRORS_MAX) });
   }
   return {
     writes,
     groupId: body.acks.length === 0 ? null : groupOf({ group: body.group! }),
-    acks: body.acks.map(({ lease, ...ack }) => ({ kind: "ack" as const, claim: parseLeaseToken(lease), ...ack })),
+    acks: body.acks.map(ackOf),
     // A checksum is enough to detect a key that was reused by mistake.
     fingerprint: `${bytes.length}:${crc32c(bytes)}`,
   };
+}
+
+/** A malformed entry must not fail with `lease_fenced`, which means that the job needs no further work. */
+function ackOf({ lease, ...ack }: z.output<typeof leaseAckSchema>, at: number): LeaseAck {
+  const invalid = (field: string, detail: string) => {
+    const pointer = `/acks/${at}/${field}`;
+    return new SentinelError("invalid_parameter", `Invalid request body: ${pointer} ${detail}`, {
+      errors: [{ pointer, detail }],
+    });
+  };
+  const claim = parseLeaseToken(lease);
+  if (claim === null) throw invalid("lease", "must be the token that was returned with the lease");
+  if (ack.offsets?.length === 0) throw invalid("offsets", "must not be empty. Omit it to acknowledge all records");
+  return { kind: "ack", claim, ...ack };
 }
 
 function unsupportedField({ dedupId, schedule }: DecodedRecord, pointer: string): FieldError | null {

@@ -3,11 +3,11 @@
  * block, and is durable before any id of the block is issued. A crash discards the rest of the block.
  */
 import { SentinelError } from "../base/errors.ts";
-import type { ProducerId, TimestampMs } from "../base/ids.ts";
+import { type ProducerId, type TimestampMs, TRANSACTIONAL_PRODUCER_ID_MIN } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 
-/** Higher than any broker's allocation rate, and low enough that ids remain safe integers for 280,000 years. */
+/** Higher than any broker's allocation rate, and low enough that ids remain safe integers until the year 2255. */
 const IDS_PER_MILLISECOND = 1_000;
 
 export class ProducerIdAllocator {
@@ -54,10 +54,13 @@ export class ProducerIdAllocator {
     return this.#reserved === 0 ? [] : [{ type: "producer_ids", reserved: this.#reserved }];
   }
 
-  /** Returns an id that has never been issued. Propagates errors from the metadata log. */
+  /**
+   * Returns an id that has never been issued, below the range of transactional producers. Propagates errors from the
+   * metadata log.
+   */
   async next(): Promise<ProducerId> {
     while (this.#block.next === this.#block.end) await (this.#reserving ??= this.#reserve());
-    return BigInt(this.#block.next++);
+    return BigInt(this.#block.next++) % TRANSACTIONAL_PRODUCER_ID_MIN;
   }
 
   /** Called after part of the metadata log was lost. Skips every id that the lost records could have reserved. */

@@ -81,7 +81,10 @@ test("a minted token can run a transaction only on its own topics and groups, wi
       headers: { "idempotency-key": "k" },
     });
   equal(await outcomeOf(await send(ada, { writes: [write("chat-1"), write("chat-2")] })), "403 forbidden_topic");
-  equal(await outcomeOf(await send(ada, { group: "g", acks: [{ lease: "x" }] })), "403 forbidden_group");
+  equal(
+    await outcomeOf(await send(ada, { group: "g", acks: [{ lease: "t:0:1:0123456789abcdef" }] })),
+    "403 forbidden_group",
+  );
   const replayed = async (token: string) => {
     const response = await send(token, { writes: [write("chat-1")] });
     equal(response.status, 200);

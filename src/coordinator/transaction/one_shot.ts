@@ -127,7 +127,6 @@ export class OneShotExecutor {
     const isOwn = (state: TransactionState | null | undefined): state is TransactionState =>
       state?.txn.producerId === producer.producerId && state.txn.epoch === producer.epoch;
     const plan = { producer, partitions: appends.map(({ participant }) => participant), spans: spans.flat().length };
-    let isReusable = true;
     try {
       const state = await coordinator.update(
         id,
@@ -147,8 +146,6 @@ export class OneShotExecutor {
         firsts = await withTimeout(this.#options.clock, TRANSACTION_LIMITS.oneShotTimeoutMs, write);
       } catch (thrown) {
         const error = asSentinelError(thrown);
-        // Any client can write with this producer id and a higher epoch, which fences all of its later transactions.
-        isReusable = error.code !== "invalid_producer_epoch";
         // If this fails, the timeout or the next coordinator aborts the transaction.
         await decide("abort", []).catch(() => {});
         throw abortError(error);
@@ -171,7 +168,7 @@ export class OneShotExecutor {
       }
       const state = coordinator.states.get(id);
       // A partition cannot have two open transactions of one producer id.
-      if (isReusable && (!isOwn(state) || !isInProgress(state))) this.#release(producer);
+      if (!isOwn(state) || !isInProgress(state)) this.#release(producer);
     }
   }
 

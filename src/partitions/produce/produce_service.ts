@@ -18,7 +18,11 @@ import { Partitioner, type PartitionerName } from "./partitioner.ts";
 import { buildBatches, type PartitionRecords, splitIntoBatches, withClockTolerance } from "./batching.ts";
 import { FirstSequenceGuard } from "./first_sequence_guard.ts";
 import { ConversionQueue, TopicCreationQueue } from "./ordering.ts";
-import { assertNoOpenTransaction, assertNotPartlyStored, type TransactionVerifier } from "./transaction_verifier.ts";
+import {
+  assertNotPartlyStored,
+  assertNotTransactionalProducer,
+  type TransactionVerifier,
+} from "./transaction_verifier.ts";
 import {
   BatchValidator,
   convertedBatch,
@@ -310,7 +314,7 @@ export class ProduceService {
         for (let capacity = replica.waitForCapacity(); capacity !== null; capacity = replica.waitForCapacity()) {
           await capacity;
         }
-        if (batches[0]!.hasProducerId) assertNoOpenTransaction(replica, batches[0]!);
+        if (batches[0]!.hasProducerId) assertNotTransactionalProducer(batches[0]!);
         appended = appendBatches(replica, batches, options);
       }
       const { first, acknowledged, original } = appended;

@@ -12,7 +12,13 @@
 import { Mutex, withTimeout } from "../../base/async.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { FairShare, type Owner } from "../../base/fair_share.ts";
-import { type Epoch, type Offset, partitionName, type ProducerId } from "../../base/ids.ts";
+import {
+  type Epoch,
+  type Offset,
+  partitionName,
+  type ProducerId,
+  TRANSACTIONAL_PRODUCER_ID_MIN,
+} from "../../base/ids.ts";
 import { isSameTxn, type MarkerRequest, type TxnRef, type VerifyRequest } from "../../base/transaction.ts";
 import { TRANSACTION_LIMITS } from "../../base/transaction_limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
@@ -178,11 +184,16 @@ export class TransactionVerifier {
   }
 }
 
-/** Throws `invalid_txn_state` for a non-transactional batch whose producer has an open transaction, as Kafka does. */
-export function assertNoOpenTransaction(replica: Replica, { producerId }: RecordBatch): void {
-  if (!replica.isLeader || replica.openTransaction(producerId) === null) return;
-  const name = partitionName(replica.topic, replica.partition);
-  const detail = `Producer ${producerId} has an open transaction in ${name}, but sent a non-transactional batch`;
+/**
+ * Throws `invalid_txn_state` for a non-transactional batch with the id of a transactional producer. Nothing verifies the
+ * sender of such a batch, so any writer of the topic could take the producer's next sequence number. The producer's own
+ * batch would then be dropped as a duplicate, and its transaction would commit without it. A higher epoch would fence
+ * the producer in this partition, even after InitProducerId. Kafka rejects the batch only during an open transaction.
+ */
+export function assertNotTransactionalProducer({ producerId }: RecordBatch): void {
+  if (producerId < TRANSACTIONAL_PRODUCER_ID_MIN || producerId >= 2n * TRANSACTIONAL_PRODUCER_ID_MIN) return;
+  const detail = `Producer ${producerId} is transactional, but sent a non-transactional batch. ` +
+    "Begin a transaction, or use a producer without a transactional id";
   throw new SentinelError("invalid_txn_state", detail);
 }
 

@@ -10,6 +10,8 @@ import { collect, startBroker, testClient } from "./client_fixture.ts";
 const broker = await startBroker({ partitions: 1 });
 after(() => broker.stop());
 
+const UNKNOWN_LEASE = "jobs:0:1:0123456789abcdef";
+
 const { log } = testClient(broker.http);
 const valuesOf = async (topic: string) =>
   (await collect(log.consume(topic, { follow: false }))).map(({ value }) => value);
@@ -78,12 +80,27 @@ test("POST /v1/transactions creates no topic and writes nothing if any part is i
   await assert.rejects(valuesOf("never"), { code: "unknown_topic" });
 });
 
+test("POST /v1/transactions rejects If-Match and query parameters instead of ignoring them", async () => {
+  const body = { writes: [write("conditional", "a")] };
+  for (const [query, headers] of [["", { "if-match": '"7"' }], ["?partition=1", {}], ["?acks=none", {}]] as const) {
+    assert.equal((await post(`/v1/transactions${query}`, body, headers)).body.code, "invalid_parameter");
+  }
+  await assert.rejects(valuesOf("conditional"), { code: "unknown_topic" });
+});
+
+test("POST /v1/transactions does not report a malformed acknowledgment as a finished job", async () => {
+  for (const [ack, field] of [[{ lease: "jobs:0:7" }, "lease"], [{ lease: UNKNOWN_LEASE, offsets: [] }, "offsets"]]) {
+    const { body } = await post("/v1/transactions", { group: "g", acks: [ack] });
+    assert.deepEqual([body.code, body.errors?.[0].pointer], ["invalid_parameter", `/acks/0/${field}`]);
+  }
+});
+
 test("POST /v1/transactions commits an idempotency key once, and an abort frees the key", async () => {
   const key = { "idempotency-key": '"order-1"' };
   const body = { writes: [write("keyed", "a")] };
   const fenced = await post(
     "/v1/transactions",
-    { writes: [write("keyed", "b")], group: "g", acks: [{ lease: "x" }] },
+    { writes: [write("keyed", "b")], group: "g", acks: [{ lease: UNKNOWN_LEASE }] },
     key,
   );
   assert.deepEqual([fenced.status, fenced.body.code], [409, "lease_fenced"]);

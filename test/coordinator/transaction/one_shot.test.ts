@@ -43,6 +43,22 @@ test("executeTransaction reuses one producer id, and remembers a retry key acros
   deepEqual(await world.read(node, "right"), ["a", "b", "keyed", "keyed"]);
 });
 
+test("executeTransaction's producer id cannot be used by a writer of the topic to suppress the next transaction", async () => {
+  const world = new OperatorFixture();
+  const node = await world.serve("a", null, undefined, SETTINGS);
+  await world.done(node.broker.executeTransaction(requestOf("a")));
+  const { producerId } = (await node.broker.describeProducers("left", 0))[0]!;
+  const batch = buildRecordBatch([recordOf("forged").record], {
+    nowMs: 0,
+    producerId,
+    producerEpoch: 1,
+    baseSequence: 0,
+  });
+  await rejects(world.done(node.broker.produceBatch("left", 0, batch, { acks: "all" })), { code: "invalid_txn_state" });
+  await world.done(node.broker.executeTransaction(requestOf("b")));
+  deepEqual(await world.read(node, "left"), ["a", "b"]);
+});
+
 test("executeTransaction limits the idempotency keys that it remembers, but not the transactions without one", async (t) => {
   withLimits(t, { oneShotKeysMax: 1 });
   const world = new OperatorFixture();
@@ -67,20 +83,6 @@ test("executeTransaction lets one principal occupy only half of the transactiona
     "reason" in each ? each.reason.code : "ok"
   );
   deepEqual([new Set(results), broker.transactions.stats.ids], [new Set(["ok", "overloaded"]), 2]);
-});
-
-test("executeTransaction replaces a pooled producer id that another client has fenced", async () => {
-  const world = new OperatorFixture();
-  const node = await world.serve("a", null, undefined, SETTINGS);
-  const { broker } = node;
-  const execute = (value: string) => world.done(broker.executeTransaction(requestOf(value)));
-  await execute("a");
-  const { producerId } = (await broker.describeProducers("left", 0))[0]!;
-  const header = { nowMs: 0, producerId, producerEpoch: 30_000, baseSequence: 0 };
-  await world.done(broker.produceBatch("left", 0, buildRecordBatch([recordOf("x").record], header), { acks: "all" }));
-  await rejects(execute("b"), /was aborted/);
-  await execute("c");
-  deepEqual(await world.read(node, "right"), ["a", "c"]);
 });
 
 deepTest("executeTransaction does not wait for the markers of a transaction whose id it drew", async (t) => {

@@ -221,3 +221,23 @@ test("a transaction that no coordinator knows can be aborted in its partition", 
   await abort(0);
   deepEqual(await values(broker, "orders"), ["a", "b"]);
 });
+
+test("a non-transactional batch cannot take a transactional producer's sequence number or epoch", async () => {
+  await using opened = await open();
+  const { broker } = opened;
+  const forge = (producerId: bigint, producerEpoch: number, baseSequence: number, partition = 0) => {
+    const header = { nowMs: 0, producerId, producerEpoch, baseSequence };
+    const batch = buildRecordBatch([{ key: null, value: null, headers: [] }], header);
+    return rejects(broker.produceBatch("t", partition, batch, { acks: "all" }), { code: "invalid_txn_state" });
+  };
+  const producer = await init(broker);
+  await forge(producer.producerId, EPOCH_MAX, 0, 1);
+  await send(broker, producer);
+  await forge(producer.producerId, producer.epoch, 1);
+  await end(broker, producer, "commit", false);
+  await whenIn(broker, "CompleteCommit");
+  await forge(producer.producerId, producer.epoch, 1);
+  await send(broker, producer, 1);
+  await send(broker, producer, 0, true, 1);
+  deepEqual(await openOffsets(broker), [2]);
+});
