@@ -23,6 +23,7 @@ const TIMING_SENSITIVE = [
   "cluster_restart",
   "exactly_once_drill",
   "durable_streams",
+  "package",
   "proxies",
   "queue_drill",
   "signed_tokens",

@@ -83,7 +83,7 @@ export function buildPackage() {
   }
   writeFileSync(join(FOLDER, "package.json"), `${JSON.stringify(manifest(), null, 2)}\n`);
   for (const ending of ["d.ts", "d.cts"]) {
-    writeFileSync(join(FOLDER, `testing.${ending}`), testingDeclarations());
+    writeFileSync(join(FOLDER, `testing.${ending}`), testingDeclarations(ending === "d.ts" ? "./client.js" : "./client.cjs"));
     writeFileSync(join(FOLDER, `client.${ending}`), clientDeclarations());
     writeFileSync(join(FOLDER, `tokens.${ending}`), tokensDeclarations());
   }
@@ -121,11 +121,14 @@ function manifest() {
 }
 
 /** The interface's source file contains only types, so it can serve as a declaration file. */
-function testingDeclarations() {
+function testingDeclarations(clientModule) {
+  const source = readFileSync(join(ROOT, "src/testing/test_broker_interface.ts"), "utf8");
   return `/// <reference lib="esnext.disposable" />
-${readFileSync(join(ROOT, "src/server/test_broker_interface.ts"), "utf8")}
+${source.replace("../client/http/client_interface.ts", clientModule)}
 ${docComment("adapters/node/testing.ts", "startBroker")}
-export declare function startBroker(options?: TestBrokerOptions): Promise<TestBroker>;
+export declare function startBroker<Token extends string = string>(
+  options?: TestBrokerOptions<Token>,
+): Promise<TestBroker<Token>>;
 `;
 }
 

@@ -43,6 +43,7 @@ const BUN_FIRST_TESTS = [
   "security",
   "simulation",
   "storage",
+  "testing",
   "tiered_storage",
 ].map((folder) => `test/${folder}`);
 /** Matches the suffix that `deepTest` adds to a title. */

@@ -21,10 +21,12 @@ import { type Handler, HttpConnection, rejectConnection } from "./http_connectio
 const CHECKS_PER_TIMEOUT = 10;
 const CHECK_MS_MAX = 1_000;
 
-export function createHttpServer(clock: Clock): HttpServer {
+/** `onSocket` is called for each accepted connection. */
+export function createHttpServer(clock: Clock, onSocket?: (socket: Socket) => void): HttpServer {
   return {
     async listen(address, handler, options): Promise<HttpListener> {
       const server = createNodeServer(options);
+      if (onSocket !== undefined) server.on("connection", onSocket);
       const peers = new Map<Socket, TlsPeer>();
       const listener = options.identity === undefined
         ? await listen(server, address)

@@ -1,34 +1,28 @@
 /** The package's `/testing` entry point for Node.js: runs a real broker inside Vitest, Jest or `node:test`. */
-import { startTestBroker } from "../../src/server/test_broker.ts";
-import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
-import { memoryDisk } from "../memory/disk.ts";
-import { logErrors } from "./log_errors.ts";
+import { startTestBroker } from "../../src/testing/test_broker.ts";
+import type { TestBroker, TestBrokerOptions } from "../../src/testing/test_broker_interface.ts";
+import { testRuntime } from "./test_runtime.ts";
 import { nodeVersionError } from "./node_version.ts";
 import { nodePlatform } from "./platform.ts";
 
-export type { TestBroker, TestBrokerOptions };
+export type * from "../../src/testing/test_broker_interface.ts";
 
 /**
- * Starts a broker in this process, listening on free loopback ports. It keeps its data in memory unless `dataPath` is
- * set. Stop it with `await using` or `broker.stop()`.
+ * Starts a broker or a cluster in this process, listening on free loopback ports. It keeps its data in memory unless
+ * `dataPath` is set. Stop it with `await using` or `broker.stop()`.
  *
- * @returns The running broker, with its Kafka bootstrap address and HTTP base URL.
+ * @returns The running broker, with its addresses, a client, and controls for its nodes, faults and clock.
  *
  * @example
  * ```ts
- * import { createClient } from "@sentinel-log/broker";
  * import { startBroker } from "@sentinel-log/broker/testing";
  *
  * await using broker = await startBroker({ partitions: 3 });
- * await createClient(broker.http).produce("orders", { value: "hello" });
+ * await broker.client.produce("orders", { value: "hello" });
  * ```
  */
-export function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
+export function startBroker<Token extends string = string>(options: TestBrokerOptions<Token> = {}): Promise<TestBroker<Token>> {
   const versionError = nodeVersionError();
   if (versionError !== null) return Promise.reject(new Error(versionError));
-  const inMemory = options.memory ?? options.dataPath === undefined;
-  return startTestBroker(nodePlatform(inMemory ? { disk: memoryDisk() } : {}), {
-    ...options,
-    log: options.log ?? logErrors,
-  });
+  return startTestBroker(testRuntime(nodePlatform()), options);
 }

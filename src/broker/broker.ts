@@ -1,4 +1,4 @@
-import type { Offset } from "../base/ids.ts";
+import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
@@ -148,6 +148,16 @@ export class Broker extends Dispatcher {
 
   set partitionClient(client: PartitionClient) {
     this.#node.partitionClient = client;
+  }
+
+  /** See `BrokerNode.applyRetention`. */
+  applyRetention(): Promise<void> {
+    return this.#node.applyRetention();
+  }
+
+  /** Starts a leadership transfer. Returns false if this node is not the leader, or `to` cannot take over yet. */
+  transferPartition(topic: string, partition: PartitionId, to: NodeId): boolean {
+    return this.#node.topics.get(topic)?.replicas[partition]?.transferLeadershipTo(to) ?? false;
   }
 
   /** Resolves when this node has applied every metadata record before `offset`. */

@@ -156,7 +156,7 @@ export class BrokerNode {
     const onError = (error: SentinelError): void => this.#onBackgroundError(error);
     const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
     // Timestamps and expiry use the cluster's clock, so that they do not depend on which node is the leader.
-    const clusterClock = this.clusterClock = member?.clusterClock ?? clock;
+    const clusterClock = this.clusterClock = platform.applicationClock ?? member?.clusterClock ?? clock;
     const shared = { topics, clock: clusterClock, compression, counters };
     const produceOptions = { ...shared, buffers, autoCreate, inMemory, partitioner, stageLatencies };
     const verifier = this.transactionVerifier = this.#createTransactionVerifier();
@@ -295,6 +295,11 @@ export class BrokerNode {
 
   get metadataTables(): OpenStorage["tables"] {
     return this.#storage.tables;
+  }
+
+  /** Applies retention to all topics without waiting for the next check. */
+  applyRetention(): Promise<void> {
+    return this.#maintenance.retention.runNow();
   }
 
   assertRunning(): void {

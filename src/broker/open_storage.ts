@@ -49,7 +49,7 @@ export interface OpenStorage {
 
 /** Recovers every partition. On failure, it closes everything that it opened. */
 export async function openStorage(
-  { disk, clock, jwt, random }: Platform,
+  { disk, clock, applicationClock, jwt, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
   hooks: BrokerHooks,
@@ -71,9 +71,10 @@ export async function openStorage(
     if (directory.isNew) await storeIdentity(disk, path, directory);
     const metadata = new MetadataLog(metadataReplica, clock);
     const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
+    const clusterClock = applicationClock ?? member?.clusterClock ?? clock;
     const security = new SecurityStore({
       metadata,
-      clock: member?.clusterClock ?? clock,
+      clock: clusterClock,
       random,
       jwt,
       reservedPrefixes: settings.oidc?.map(({ prefix }) => prefix),
@@ -86,7 +87,7 @@ export async function openStorage(
     const table = new TopicTable(member?.initialVoters[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
     const parts = { ...node, ...errorHook, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
-    const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator(parts)];
+    const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator({ ...parts, clock: clusterClock })];
     const controller = new TopicController({ metadata, local, changes, isStandalone: member === null });
     topics = new TopicRegistry({ ...parts, local, changes, controller });
     repairCorruption({ member, store, lsmStore, metadata, local });

@@ -32,3 +32,13 @@ export function timeBoundsOf(clock: Clock): TimeBounds | null {
 export function expiryTimeOf(clock: Clock): number {
   return timeBoundsOf(clock)?.earliestMs ?? 0;
 }
+
+/** Returns a clock with the wall time of `wall`, and the monotonic time and timers of `timers`. */
+export function withWallTimeOf(wall: Clock, timers: Clock): Clock {
+  return {
+    nowMs: () => wall.nowMs(),
+    bounds: () => timeBoundsOf(wall),
+    monotonicMs: () => timers.monotonicMs(),
+    after: (delayMs, run) => timers.after(delayMs, run),
+  };
+}

@@ -29,6 +29,11 @@ export interface Platform {
   /** Needed only by a broker with a secret file and push subscriptions. */
   readonly cipher?: Cipher;
   readonly clock: Clock;
+  /**
+   * Replaces the cluster's clock for timestamps, sessions, leases and expiry. Set only by the test broker, which advances
+   * it without disturbing Raft or connections.
+   */
+  readonly applicationClock?: Clock;
   readonly compression: Compression;
   /** Storage for the broker's data: the host's file system or memory. */
   readonly disk: Disk;

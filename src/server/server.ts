@@ -30,14 +30,14 @@ import { createHttpApp, type HttpApp } from "../http/app.ts";
 import { DiskLatencies, instrumentDisk } from "../metrics/instrumented_disk.ts";
 import { EventLoopDelay } from "../metrics/event_loop_delay.ts";
 import { NodeHistory } from "../metrics/node_history.ts";
-import type { Cancel } from "../platform/clock.ts";
+import { type Cancel, withWallTimeOf } from "../platform/clock.ts";
 import type { HttpListener } from "../platform/http_server.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import { GrpcSession } from "../protocols/grpc/grpc_session.ts";
 import type { ServerIdentity, TlsPeer } from "../platform/tls.ts";
 import { FetchSessions } from "../protocols/kafka/fetch_sessions.ts";
-import { HandlerRegistry, type KafkaServices } from "../protocols/kafka/handler.ts";
+import { HandlerRegistry, type KafkaHandler, type KafkaServices } from "../protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
@@ -80,6 +80,8 @@ export interface ServerHooks {
   readonly onRemoved?: (reason: string) => void;
   /** See `BootstrapHooks.onDuplicate`. */
   readonly onDuplicate?: (reason: string) => void;
+  /** Set only by the test broker, to inject faults. */
+  readonly wrapKafkaHandler?: (handler: KafkaHandler) => KafkaHandler;
 }
 
 export interface Server {
@@ -170,7 +172,7 @@ async function startParts(
     pushKeys: secretFile === undefined ? [] : await readSecretFile(platform.files, secretFile, pushKeys),
     tier: bucket,
     onDirectoryReady: () => hooks.onStep?.({ step: "directory-ready" }),
-    onError: (error) => hooks.log("error", error.message),
+    onError: (error) => hooks.log("error", error.code === "internal" ? internalErrorText(error) : error.message),
     log: hooks.log,
     ...(node === null ? {} : { cluster: node }),
     onFirstAcl: () => hooks.log("warn", FIRST_ACL),
@@ -416,7 +418,7 @@ class ServerParts implements Server {
   ): Promise<BinaryListener> {
     const { clock, compression, network } = this.#platform;
     const { nodeId } = this.#settings;
-    const { log } = this.#hooks;
+    const { log, wrapKafkaHandler = (handler) => handler } = this.#hooks;
     const onInternalError = (error: SentinelError): void => log("error", internalErrorText(error));
     const onUnread = (): void => void (this.broker.counters.errors += 1);
     const budget = this.#budget;
@@ -430,7 +432,7 @@ class ServerParts implements Server {
       requestTimes: this.#requestTimes,
       onInternalError,
     };
-    const kafkaHandlers = new HandlerRegistry(KAFKA_HANDLERS);
+    const kafkaHandlers = new HandlerRegistry(KAFKA_HANDLERS.map(wrapKafkaHandler));
     return BinaryListener.open({
       network,
       clock,
@@ -464,7 +466,7 @@ class ServerParts implements Server {
       openGrpcSession: (hooks, peer, tls) =>
         new GrpcSession({
           ...this.#callers("grpc"),
-          clock: this.broker.clusterClock,
+          clock: withWallTimeOf(this.broker.clusterClock, clock),
           compression,
           requestTimes: this.#requestTimes,
           onInternalError,

@@ -18,6 +18,26 @@ test("src/ and adapters/ have no run-time import cycle", async () => {
   deepEqual(findImportCycles([...await readSourceFiles("src"), ...await readSourceFiles("adapters")]), []);
 });
 
+test("no production entry point imports the test broker", async () => {
+  const files = [...await readSourceFiles("src"), ...await readSourceFiles("adapters")];
+  const texts = new Map(files.map(({ path, text }) => [path, text]));
+  const testingFilesOf = (entry: string): string[] => {
+    const reached = new Set([entry]);
+    for (const path of reached) {
+      for (const target of importsOf(texts.get(path) ?? "").filter((each) => each.startsWith("."))) {
+        reached.add(new URL(target, `file:///${path}`).pathname.slice(1));
+      }
+    }
+    ok(reached.size > 1, `${entry} imports nothing`);
+    return [...reached].filter((path) => /\btest(?:ing\b|_)/.test(path));
+  };
+  for (const runtime of ["bun", "deno", "node"]) {
+    deepEqual(testingFilesOf(`adapters/${runtime}/main.ts`), []);
+    ok(testingFilesOf(`adapters/${runtime}/testing.ts`).includes("src/testing/faults.ts"));
+  }
+  for (const client of ["client", "cbor_client", "tokens"]) deepEqual(testingFilesOf(`adapters/web/${client}.ts`), []);
+});
+
 test("findImportCycles() reports value imports and ignores type imports", () => {
   const withBackEdge = (text: string) =>
     findImportCycles([{ path: "src/a.ts", text: `import { b } from "./b.ts";` }, { path: "src/b.ts", text }]);

@@ -6,7 +6,7 @@ import type { SourceFile } from "./source_files.ts";
  *
  * Imports only point down:
  *
- *   cli → server → http, protocols, tiered_storage → metrics → broker
+ *   testing → cli → server → http, protocols, tiered_storage → metrics → broker
  *   broker → coordinator → partitions → metadata → cluster → storage, raft → records → bytes → base
  *   broker, coordinator → security → metadata
  *
@@ -170,6 +170,20 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "client/native",
     "protocols/native/wire",
     "server",
+  ],
+  "testing": [
+    "bytes",
+    "platform",
+    "sasl",
+    "metadata",
+    "partitions",
+    "broker",
+    "http",
+    "protocols/kafka",
+    "protocols/kafka/wire",
+    "client/http",
+    "server",
+    "cli",
   ],
 };
 

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "../server/standalone_broker.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { cli } from "./cli_run.ts";
 

@@ -5,7 +5,7 @@ import { formatAddress } from "../../src/base/address.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { parseBroker } from "../../src/cli/broker_address.ts";
 import { clientFlags, withBroker } from "../../src/cli/client_flags.ts";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "../server/standalone_broker.ts";
 import { z } from "zod";
 import { dashboardUrl } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../adapters/current.ts";

@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import kafkajs from "kafkajs";
 import { bunPlatform } from "../../adapters/bun/platform.ts";
 import { startServer } from "../../src/server/server.ts";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "../server/standalone_broker.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { until } from "../clients/checks.mjs";

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { bunPlatform } from "../../adapters/bun/platform.ts";
 import { type RunningKafka, startKafkaForTest } from "../../bench/peers/kafka.ts";
 import { KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "../server/standalone_broker.ts";
 import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { type Difference, differencesBetween } from "./kafka/compare.ts";
 import { EXPECTED_DIFFERENCES, isExpected } from "./kafka/differences.ts";

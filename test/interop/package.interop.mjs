@@ -13,9 +13,13 @@ import { BUN, DENO, ROOT, TSC } from "../../tools/paths.mjs";
 import { cacheDirectory, CannotRun, install } from "./suite.mjs";
 
 const NAME = "@sentinel-log/broker";
-const RUNNERS = ["vitest@5.1.2", "jest@30.5.2", "jsdom@31.3.0", "@sinonjs/fake-timers@15.5.0"];
+const RUNNERS = ["vitest@5.1.2", "jest@30.5.2", "jsdom@31.3.0", "@sinonjs/fake-timers@15.5.0", "kafkajs@2.2.4"];
 const NODE_MAJORS = [22, 24];
 const COMMAND_MS_MAX = 5 * 60_000;
+/** docs/testing.md promises this for each of its Vitest examples. */
+const EXAMPLE_MS_MAX = 1_000;
+/** A busy host can slow down any single run, so each example's best time counts. */
+const EXAMPLE_RUNS_MAX = 3;
 
 let passed = 0;
 let failed = 0;
@@ -117,6 +121,29 @@ async function checkProgram(project, env, data) {
   }
 }
 
+/** Runs the Vitest examples of docs/testing.md unchanged. Each is a file, so its time includes a cold start. */
+function checkDocumentedTests(project, node, vitest, env) {
+  const page = readFileSync(join(ROOT, "docs/testing.md"), "utf8");
+  const examples = [...page.matchAll(/^```ts\n([^]*?)^```$/gm)].map((match) => match[1])
+    .filter((code) => code.includes('from "vitest"'));
+  equal(examples.length, 3);
+  examples.forEach((code, at) => writeFileSync(join(project, `documented_${at}.test.ts`), code));
+  const args = ["run", "documented", "--no-file-parallelism", "--testTimeout=60000", "--reporter=default"];
+  const bestMs = new Map();
+  for (let round = 0; round < EXAMPLE_RUNS_MAX; round++) {
+    run(project, node, [vitest, ...args, "--reporter=json", "--outputFile=documented.json"], env);
+    const { testResults } = JSON.parse(readFileSync(join(project, "documented.json"), "utf8"));
+    for (const { title, duration } of testResults.flatMap((file) => file.assertionResults)) {
+      bestMs.set(title, Math.min(Math.round(duration), bestMs.get(title) ?? Infinity));
+    }
+    equal(bestMs.size, examples.length);
+    if (Math.max(...bestMs.values()) < EXAMPLE_MS_MAX) break;
+  }
+  const times = [...bestMs].map(([title, ms]) => `        ${ms} ms: ${title}`).join("\n");
+  if (Math.max(...bestMs.values()) >= EXAMPLE_MS_MAX) throw new Error(`expected under ${EXAMPLE_MS_MAX} ms\n${times}`);
+  console.log(times);
+}
+
 async function checkUnderNode(major, runners, project) {
   const node = nodeProgram(major);
   const env = { ...process.env, PATH: `${dirname(node)}${delimiter}${process.env.PATH}` };
@@ -127,6 +154,12 @@ async function checkUnderNode(major, runners, project) {
     `${name}: vitest`,
     () => run(project, node, [bin("vitest/vitest.mjs"), "run", "vitest.test.mjs", "jsdom.test.mjs"], env),
   );
+  if (major === NODE_MAJORS.at(-1)) {
+    await check(
+      `${name}: the Vitest examples of docs/testing.md pass, each in under a second`,
+      () => checkDocumentedTests(project, node, bin("vitest/vitest.mjs"), env),
+    );
+  }
   await check(`${name}: jest`, () => {
     const args = ["--rootDir", project, "--testMatch", "**/jest.test.cjs", "--testTimeout", "60000"];
     run(project, node, [bin("jest/bin/jest.js"), ...args], env);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { currentPlatform } from "../adapters/current.ts";
 import { connectNative } from "../../src/client/native/native_client.ts";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "../server/standalone_broker.ts";
 import { addressOf } from "./broker_process.ts";
 import { Ledger } from "./ledger.ts";
 

@@ -9,10 +9,9 @@ import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { type Server, type ServerHooks, startServer } from "../../src/server/server.ts";
-import { startTestBroker as startWith } from "../../src/server/test_broker.ts";
-import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { SteadyClock } from "../cluster/steady_clock.ts";
+import { startTestBroker as startWith, type TestBroker, type TestBrokerOptions } from "./standalone_broker.ts";
 
 export const IS_CLUSTER = process.env["SENTINEL_TEST_NODES"] === "3";
 
@@ -88,7 +87,7 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
 
 export const startAnyNode: typeof startServer = IS_CLUSTER ? startLastOfThree : startServer;
 
-/** Like the package's `startBroker`, but honors `SENTINEL_TEST_NODES`. */
+/** Like the function in `standalone_broker.ts`, but honors `SENTINEL_TEST_NODES`. */
 export function startTestBroker(platform: Platform, options: TestBrokerOptions = {}): Promise<TestBroker> {
   return startWith(platform, options, startAnyNode);
 }

@@ -6,7 +6,7 @@ import { fetchApi } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { listOffsetsApi } from "../../src/protocols/kafka/wire/messages/list_offsets.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
-import { startTestBroker } from "../../src/server/test_broker.ts";
+import { startTestBroker } from "./standalone_broker.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { batchOf, readResponse } from "../protocols/kafka/kafka_fixture.ts";
 import { requestFrame } from "../protocols/kafka/request_frame.ts";

@@ -1,3 +1,4 @@
+import { brand } from "./brand.ts";
 import type { ClientError as ClientErrorMembers, ClientErrorCode } from "./client_interface.ts";
 
 /** HTTP statuses that indicate a transient failure of a gateway or broker. 520 to 530 are specific to Cloudflare. */
@@ -26,6 +27,10 @@ export interface ClientErrorExtras {
  * ```
  */
 export class ClientError extends Error implements ClientErrorMembers {
+  static {
+    brand(this, "ClientError");
+  }
+
   override readonly name = "ClientError";
   readonly code: ClientErrorCode;
   readonly status: number;

@@ -1,4 +1,5 @@
 /** Jobs and the errors with which a handler controls their retries. Polling and push workers both use them. */
+import { brand } from "./brand.ts";
 import { ClientError } from "./client_error.ts";
 import type { Job } from "./client_interface.ts";
 
@@ -17,6 +18,10 @@ const REASON_LENGTH_MAX = 341;
  * ```
  */
 export class RetryAfter extends Error {
+  static {
+    brand(this, "RetryAfter");
+  }
+
   override readonly name = "RetryAfter";
   readonly delayMs: number;
 
@@ -39,6 +44,10 @@ export class RetryAfter extends Error {
  * ```
  */
 export class NonRetryable extends Error {
+  static {
+    brand(this, "NonRetryable");
+  }
+
   override readonly name = "NonRetryable";
 }
 

@@ -32,7 +32,8 @@ import { replicaOf, type Topic } from "../topic_registry.ts";
 export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
   /** Null on a standalone broker. */
-  readonly member: Pick<ClusterMember, "nodes" | "successors" | "view" | "rackOf" | "clusterClock"> | null;
+  readonly member: Pick<ClusterMember, "nodes" | "successors" | "view" | "rackOf"> | null;
+  /** The cluster's clock. */
   readonly clock: Clock;
   readonly random: Random;
   readonly configDefaults: TopicConfigDefaults;
@@ -140,7 +141,7 @@ export class TopicChangeValidator {
 
   /** Adds the entry's current count, and drops those that have outlived the longest deduplication window. */
   #previousCountsAfter({ partitions, previousCounts = [] }: TopicEntry): NonNullable<TopicEntry["previousCounts"]> {
-    const clock = this.#options.member?.clusterClock ?? this.#options.clock;
+    const { clock } = this.#options;
     const oldestMs = expiryTimeOf(clock) - LIMITS.dedupWindowMsMax - LIMITS.dedupGrowthSlackMs;
     return [...previousCounts.filter(([, untilMs]) => untilMs > oldestMs), [partitions, clock.nowMs()]];
   }

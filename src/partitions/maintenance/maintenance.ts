@@ -29,13 +29,13 @@ export interface MaintenanceOptions {
 }
 
 export class Maintenance {
+  readonly retention: Retention;
   readonly #tasks: readonly MaintenanceTask[];
 
   constructor(platform: Platform, options: MaintenanceOptions) {
     const { topics, lsm, counters, settings, retainedOffsets, compactableOffset, onError } = options;
     const { clock } = platform;
-    const tasks: MaintenanceTask[] = [
-      new Retention({
+    this.retention = new Retention({
         topics,
         clock,
         retainedOffsets: (topic) =>
@@ -46,7 +46,9 @@ export class Maintenance {
           }),
         everyMs: settings.retentionCheckMs,
         onError: () => counters.errors += 1,
-      }),
+    });
+    const tasks: MaintenanceTask[] = [
+      this.retention,
       new Compactor(platform, {
         topics,
         counters,
@@ -144,11 +146,20 @@ export class Retention implements MaintenanceTask {
     return this.#round;
   }
 
+  /** Runs an additional round after the one in progress. */
+  runNow(): Promise<void> {
+    return this.#round = this.#round.then(() => this.#applyAll());
+  }
+
+  async #applyAll(): Promise<void> {
+    for (const topic of [...this.#options.topics.values()]) await this.#apply(topic);
+  }
+
   #wait(): void {
-    const { topics, clock, everyMs } = this.#options;
+    const { clock, everyMs } = this.#options;
     this.#cancel = clock.after(everyMs, () => {
       this.#round = this.#round.then(async () => {
-        for (const topic of [...topics.values()]) await this.#apply(topic);
+        await this.#applyAll();
         if (!this.#isStopped) this.#wait();
       });
     });

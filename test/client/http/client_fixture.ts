@@ -7,7 +7,7 @@ import { HttpClient } from "../../../src/client/http/http_client.ts";
 import { jsonCodec } from "../../../src/client/http/json_codec.ts";
 import type { ClientPlatform } from "../../../src/client/http/transport.ts";
 import { startTestBroker } from "../../server/any_node.ts";
-import type { TestBroker, TestBrokerOptions } from "../../../src/server/test_broker_interface.ts";
+import type { TestBroker, TestBrokerOptions } from "../../server/standalone_broker.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 
 export const CODECS = { json: jsonCodec, cbor: cborCodec } as const;

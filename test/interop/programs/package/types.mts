@@ -9,6 +9,11 @@ const broker: TestBroker = await startBroker(options);
 export const addresses: readonly string[] = [broker.kafka, broker.http];
 // @ts-expect-error There is no such option.
 await startBroker({ partition: 3 });
+const secured = await startBroker({ nodes: 3, topics: ["a"], tokens: { web: { write: ["a"] } } });
+export const secrets: [string, Client] = [secured.tokens.web, secured.client];
+// @ts-expect-error There is no such token.
+secured.tokens.other;
+await secured.faults.fail("Produce", "NOT_ENOUGH_REPLICAS", { node: await secured.leader("a") }).triggered;
 
 export const token = () => mintToken("k", { subject: "u", ttlSeconds: 9, allow: [{ operation: "read", topic: "a" }] });
 // @ts-expect-error A rule needs a topic or a group.
