@@ -43,6 +43,8 @@ const NODE_MODULES: ReadonlySet<string> = new Set(
     "inspector module net os path perf_hooks process readline stream timers tls tty url util v8 vm worker_threads zlib")
     .split(" "),
 );
+/** The simulator never runs these files, so they can load optional features on first use. */
+const NOT_SIMULATED = /^(?:cli\/|testing\/|server\/server\.ts$)/;
 const CORE = new URL("../src/", import.meta.url).pathname;
 
 /** Returns the path relative to this project's `src/`, or null if the file is outside it. */
@@ -171,8 +173,9 @@ const noRuntimeImport = coreRule((context, path) => {
   return { ImportDeclaration: check, ExportNamedDeclaration: check, ExportAllDeclaration: check };
 });
 
-const noDynamicImport = coreRule((context) => ({
+const noDynamicImport = coreRule((context, path) => ({
   ImportExpression(node) {
+    if (NOT_SIMULATED.test(path)) return;
     context.report({
       node,
       message: "The core uses a dynamic import",

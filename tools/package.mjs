@@ -83,7 +83,10 @@ export function buildPackage() {
   }
   writeFileSync(join(FOLDER, "package.json"), `${JSON.stringify(manifest(), null, 2)}\n`);
   for (const ending of ["d.ts", "d.cts"]) {
-    writeFileSync(join(FOLDER, `testing.${ending}`), testingDeclarations(ending === "d.ts" ? "./client.js" : "./client.cjs"));
+    writeFileSync(
+      join(FOLDER, `testing.${ending}`),
+      testingDeclarations(ending === "d.ts" ? "./client.js" : "./client.cjs"),
+    );
     writeFileSync(join(FOLDER, `client.${ending}`), clientDeclarations());
     writeFileSync(join(FOLDER, `tokens.${ending}`), tokensDeclarations());
   }

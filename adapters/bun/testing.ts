@@ -20,6 +20,8 @@ export type * from "../../src/testing/test_broker_interface.ts";
  * await broker.client.produce("orders", { value: "hello" });
  * ```
  */
-export function startBroker<Token extends string = string>(options: TestBrokerOptions<Token> = {}): Promise<TestBroker<Token>> {
+export function startBroker<Token extends string = string>(
+  options: TestBrokerOptions<Token> = {},
+): Promise<TestBroker<Token>> {
   return startTestBroker(testRuntime(bunPlatform()), options);
 }

@@ -21,7 +21,9 @@ export type * from "../../src/testing/test_broker_interface.ts";
  * await broker.client.produce("orders", { value: "hello" });
  * ```
  */
-export function startBroker<Token extends string = string>(options: TestBrokerOptions<Token> = {}): Promise<TestBroker<Token>> {
+export function startBroker<Token extends string = string>(
+  options: TestBrokerOptions<Token> = {},
+): Promise<TestBroker<Token>> {
   const versionError = nodeVersionError();
   if (versionError !== null) return Promise.reject(new Error(versionError));
   return startTestBroker(testRuntime(nodePlatform()), options);

@@ -87,7 +87,10 @@ export async function openStorage(
     const table = new TopicTable(member?.initialVoters[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
     const parts = { ...node, ...errorHook, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
-    const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator({ ...parts, clock: clusterClock })];
+    const [local, changes] = [
+      new ReplicaReconciler(parts),
+      new TopicChangeValidator({ ...parts, clock: clusterClock }),
+    ];
     const controller = new TopicController({ metadata, local, changes, isStandalone: member === null });
     topics = new TopicRegistry({ ...parts, local, changes, controller });
     repairCorruption({ member, store, lsmStore, metadata, local });

@@ -1,7 +1,7 @@
 import { type Address, formatAddress } from "../base/address.ts";
 import { isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
 import type { ConnectionHooks } from "../client/native/reconnecting_transport.ts";
-import { connectNative, type NativeClient } from "../client/native/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { ClientTls } from "../platform/tls.ts";
@@ -166,6 +166,7 @@ export async function connectTo(
   const token = credentials !== undefined && "token" in credentials ? credentials.token : undefined;
   const address = target.isHttp ? await discoverAddress(platform, target.address, tls.tls, token) : target.address;
   const clientOptions = { clientName: "sentinel-cli", ...tls, ...(credentials && { credentials }), ...options };
+  const { connectNative } = await import("../client/native/native_client.ts");
   try {
     return await connectNative(platform.network, platform.clock, address, clientOptions);
   } catch (thrown) {

@@ -4,11 +4,7 @@ import { SETTINGS } from "../base/settings.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import { PROGRAM_VERSION } from "../server/program.ts";
-import { aclsCommand } from "./acls_command.ts";
-import { backupCommand } from "./backup_command.ts";
-import { benchCommand } from "./bench_command.ts";
 import { clientFlags } from "./client_flags.ts";
-import { clusterCommand } from "./cluster_command.ts";
 import {
   type Command,
   type CommandContext,
@@ -18,24 +14,11 @@ import {
   EXIT_WRONG_USAGE,
   usageErrorWithHint,
 } from "./command.ts";
-import { consumeCommand } from "./consume_command.ts";
-import { demoCommand } from "./demo_command.ts";
 import { expectsValue } from "./flags.ts";
-import { getCommand } from "./get_command.ts";
-import { groupsCommand } from "./groups_command.ts";
-import { healthCommand } from "./health_command.ts";
-import { logCommand, type LogTools } from "./log_command.ts";
+import type { LogTools } from "./log_command.ts";
 import { Output } from "./output.ts";
-import { produceCommand } from "./produce_command.ts";
-import { quotasCommand } from "./quotas_command.ts";
-import { secretCommand } from "./secret_command.ts";
-import { restoreCommand, serveCommand, type StartServer } from "./serve_command.ts";
+import { serveCommand, type StartServer } from "./serve_command.ts";
 import { ShutdownSignals } from "./shutdown_signals.ts";
-import { keysCommand } from "./keys_command.ts";
-import { tokensCommand } from "./tokens_command.ts";
-import { topicsCommand } from "./topics_command.ts";
-import { transactionsCommand } from "./transactions_command.ts";
-import { usersCommand } from "./users_command.ts";
 
 /** Dependencies of the commands other than the platform. Tests replace them. */
 export interface CliParts {
@@ -48,30 +31,11 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
   const output = new Output(terminal);
   const context: CommandContext = { platform, terminal, output, stops: new ShutdownSignals(terminal) };
   const serve = serveCommand(parts.startServer);
-  const commands = [
-    produceCommand,
-    consumeCommand,
-    getCommand,
-    topicsCommand,
-    groupsCommand,
-    transactionsCommand,
-    clusterCommand,
-    serve,
-    restoreCommand(parts.startServer),
-    backupCommand,
-    healthCommand,
-    secretCommand,
-    tokensCommand,
-    keysCommand,
-    usersCommand,
-    aclsCommand,
-    quotasCommand,
-    logCommand(parts.logTools),
-    benchCommand,
-    demoCommand,
-  ];
   const [first, ...rest] = expandHelp(terminal.args);
   try {
+    // Loading the other commands would delay the start of a broker.
+    if (first === "serve") return await serve.run(context, rest);
+    const commands = (await import("./all_commands.ts")).allCommands(parts.startServer, parts.logTools);
     if (first === undefined) {
       await output.lineNow(usage(commands));
       return EXIT_WRONG_USAGE;

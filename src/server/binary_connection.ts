@@ -66,6 +66,8 @@ export interface BinaryConnectionOptions {
   /** Buffers for reassembling frames. Without a pool, each frame gets newly allocated memory. */
   readonly buffers?: BufferPool;
   /** The session factories are called on the first frame of their protocol. */
+  /** Called before a session of the protocol is opened. Returns null if there is nothing to wait for. */
+  readonly loadProtocol?: (protocol: "native" | "grpc") => Promise<unknown> | null;
   readonly openNativeSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
   readonly openKafkaSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
   /** Handles HTTP/2 connections. Without it, the HTTP/2 preface is rejected as an oversized frame. */
@@ -280,6 +282,8 @@ export class BinaryConnection {
           return;
         }
         this.#frameWaitStartMs = -1;
+        const loading = this.#loadProtocolOf(body);
+        if (loading !== null) await loading;
         if (this.#throttleLeftMs() > 0) await this.#waitForThrottle();
         if (this.#isEnding) return;
         this.#start(body, this.#decoder.refCount);
@@ -290,7 +294,15 @@ export class BinaryConnection {
     }
   }
 
+  #loadProtocolOf(body: Uint8Array): Promise<unknown> | null {
+    if (this.#native !== null || frameType(body) < NATIVE_TYPE_MIN) return null;
+    return this.#options.loadProtocol?.("native") ?? null;
+  }
+
   async #serveGrpc(chunk: Uint8Array, openSession: GrpcConnectionOptions["openSession"]): Promise<void> {
+    const loading = this.#options.loadProtocol?.("grpc") ?? null;
+    if (loading !== null) await loading;
+    if (this.#isEnding || this.#isClosed) return;
     const { clock, log } = this.#options;
     const onAuthenticated = this.#onAuthenticated;
     this.#grpc = new GrpcConnection(this.#connection, { clock, log, openSession, share: this.#share, onAuthenticated });

@@ -11,6 +11,7 @@
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
+import { LazyModule } from "../base/lazy_module.ts";
 import { LIMITS } from "../base/limits.ts";
 import { PUSH_LIMITS } from "../base/push_limits.ts";
 import type { Settings } from "../base/settings.ts";
@@ -25,7 +26,7 @@ import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { RequestLatencies } from "../metrics/request_latencies.ts";
 import { type AuditFields, AuditLog } from "../security/audit_log.ts";
-import { TieredStorage } from "../tiered_storage/tiered_storage.ts";
+import type { TieredStorage } from "../tiered_storage/tiered_storage.ts";
 import { createHttpApp, type HttpApp } from "../http/app.ts";
 import { DiskLatencies, instrumentDisk } from "../metrics/instrumented_disk.ts";
 import { EventLoopDelay } from "../metrics/event_loop_delay.ts";
@@ -34,13 +35,11 @@ import { type Cancel, withWallTimeOf } from "../platform/clock.ts";
 import type { HttpListener } from "../platform/http_server.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
-import { GrpcSession } from "../protocols/grpc/grpc_session.ts";
 import type { ServerIdentity, TlsPeer } from "../platform/tls.ts";
 import { FetchSessions } from "../protocols/kafka/fetch_sessions.ts";
 import { HandlerRegistry, type KafkaHandler, type KafkaServices } from "../protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
-import { NativeSession } from "../protocols/native/native_session.ts";
 import { adminPasswords as readAdminPasswords, bucketKeys, pushKeys } from "../sasl/secret_file.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
@@ -56,11 +55,17 @@ import {
   validateTlsConfig,
 } from "./listener_validation.ts";
 import { advertisedAddress, dashboardUrl, HTTP_LIMITS, type ListenerPlan, plannedListeners } from "./listeners.ts";
-import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
+import type { FormedNode, joinCluster } from "./peers/bootstrap.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
 import { StartupListener } from "./startup_listener.ts";
 import { DiskErrorLogger } from "./disk_error_logger.ts";
+
+/** Loaded by their first connection, because many brokers never get one. */
+const PROTOCOLS = {
+  native: new LazyModule(() => import("../protocols/native/native_session.ts")),
+  grpc: new LazyModule(() => import("../protocols/grpc/grpc_session.ts")),
+};
 
 export type LogLevel = "info" | "warn" | "error";
 
@@ -108,7 +113,7 @@ export async function startServer(
   platform: Platform,
   settings: Settings,
   hooks: ServerHooks,
-  join: typeof joinCluster = joinCluster,
+  join?: typeof joinCluster,
 ): Promise<Server> {
   validateCluster(settings);
   validateListener(settings);
@@ -122,6 +127,7 @@ export async function startServer(
     hooks.log("warn", `Connections to the listener ${name} are not encrypted, so records can be intercepted`);
   }
   if (settings.cluster === undefined) return await startParts(platform, settings, hooks, null);
+  join ??= (await import("./peers/bootstrap.ts")).joinCluster;
   const startup = new StartupListener();
   let [node, parts]: [FormedNode | null, ServerParts | null] = [null, null];
   const advertise = (): void => parts?.advertise(settingsOfNode(settings, node!));
@@ -219,6 +225,7 @@ async function startParts(
 
 async function openTieredStorage(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<TieredStorage> {
   const { secretFile } = settings;
+  const { TieredStorage } = await import("../tiered_storage/tiered_storage.ts");
   const tier = new TieredStorage(
     platform,
     await platform.outbound!.openTieredStorage(settings.bucket!),
@@ -443,8 +450,9 @@ class ServerParts implements Server {
       buffers,
       address,
       ...(isEncrypted ? this.#identity() : {}),
+      loadProtocol: (protocol) => PROTOCOLS[protocol].load(),
       openNativeSession: (peer, tls) =>
-        new NativeSession({
+        new PROTOCOLS.native.exports.NativeSession({
           broker: this.#authenticator.anonymous,
           saslSession: this.#openSaslSession("native", peer, tls),
           clock,
@@ -464,7 +472,7 @@ class ServerParts implements Server {
           peer,
         ),
       openGrpcSession: (hooks, peer, tls) =>
-        new GrpcSession({
+        new PROTOCOLS.grpc.exports.GrpcSession({
           ...this.#callers("grpc"),
           clock: withWallTimeOf(this.broker.clusterClock, clock),
           compression,

@@ -1,5 +1,6 @@
 /** Creates the secret, users and tokens of a test broker. Loaded only if the options enable authentication. */
-import { ANY_NAME, type AclRule, principalOf, validateRules } from "../base/acl_rule.ts";
+import { type AclRule, ANY_NAME, principalOf, validateRules } from "../base/acl_rule.ts";
+import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { onEverything, rulesOf } from "../cli/acl_flags.ts";
@@ -10,7 +11,7 @@ import { generateSecret } from "../sasl/secret_file.ts";
 import type { TestBrokerOptions, TestPermissions, TestTokenOptions } from "./test_broker_interface.ts";
 import { rejectUnknownOptions, validateInteger } from "./validate_options.ts";
 
-const PERMISSIONS = ["read", "write", "groups", "transactionalIds", "rules"] as const;
+const PERMISSIONS = ["read", "write", "groups", "transactionalIds", "streams", "rules"] as const;
 const SALT_BYTES = 16;
 
 export async function writeSecretFile(disk: Disk, path: string, { random }: Platform): Promise<void> {
@@ -29,7 +30,9 @@ export async function createUsers(
   const needsAcls = Object.values(users).some(isRestricted);
   for (const [name, user] of Object.entries(users)) {
     rejectUnknownOptions(`the user ${name}`, user, ["password", ...PERMISSIONS]);
-    if (typeof user.password !== "string") throw new TypeError(`The user ${name} needs a password`);
+    if (typeof user.password !== "string") {
+      throw new SentinelError("invalid_parameter", `The user ${name} needs a password`);
+    }
     const passwords = await Promise.all(SCRAM_MECHANISMS.map(async (mechanism) => {
       const salt = new Uint8Array(SALT_BYTES);
       random.fill(salt);
@@ -64,7 +67,8 @@ function isRestricted(permissions: TestPermissions): boolean {
 function aclRulesOf(permissions: TestPermissions): AclRule[] {
   if (!isRestricted(permissions)) return onEverything("all");
   const { read = [], write = [], groups: group = [], transactionalIds = [], rules: rule = [] } = permissions;
-  const rules = rulesOf({ read, write, group, transactionalId: transactionalIds, rule, metrics: false });
+  const stream = permissions.streams ?? [];
+  const rules = rulesOf({ read, write, group, transactionalId: transactionalIds, stream, rule, metrics: false });
   validateRules(rules);
   return rules;
 }

@@ -2,7 +2,7 @@
 import { type ErrorCode, ERRORS, SentinelError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import { problemResponse } from "../http/problem.ts";
-import { ROUTES } from "../http/routes.ts";
+import { type Route, ROUTES } from "../http/routes.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { HttpServer, RequestContext as HttpContext } from "../platform/http_server.ts";
 import { CloseConnection, type KafkaHandler, type RequestContext } from "../protocols/kafka/handler.ts";
@@ -183,7 +183,10 @@ export class FaultInjector implements TestFaults {
     if (times !== Infinity) validateInteger("times", times, 1);
     validateInteger("node", idOf(node), 1, this.#nodeCount);
     if (clientId !== undefined && typeof pattern !== "string") {
-      throw new TypeError(`clientId applies only to Kafka APIs, and ${target} is an HTTP route`);
+      throw new SentinelError(
+        "invalid_parameter",
+        `clientId applies only to Kafka APIs, and ${target} is an HTTP route`,
+      );
     }
     const fault = new InjectedFault(pattern, effect, options);
     this.#faults = [...this.#faults.filter(({ isCleared }) => !isCleared), fault];
@@ -202,23 +205,36 @@ export function idOf(node: { readonly id: NodeId } | NodeId): NodeId {
   return typeof node === "object" ? node.id : node;
 }
 
-const isWildcard = (segment: string): boolean => segment === "*" || segment.startsWith(":");
+const isWildcard = (segment: string): boolean => segment.startsWith("*") || segment.startsWith(":");
 const segmentsOf = (method: string, path: string): string[] => [method, ...path.split("/").slice(1)];
 
-function overlaps(pattern: readonly string[], other: readonly string[]): boolean {
-  return pattern.length === other.length &&
-    pattern.every((segment, at) => segment === other[at] || isWildcard(segment) || isWildcard(other[at]!));
+/** Ends the pattern of a route whose last parameter can contain slashes. */
+const SUBPATH = "**";
+
+function patternOfRoute({ method, path, matchesSubpaths }: Route): string[] {
+  const segments = segmentsOf(method, path);
+  return matchesSubpaths === true ? segments.with(-1, SUBPATH) : segments;
+}
+
+/** Whether `segments` match the pattern. They may have wildcards too. */
+function overlaps(pattern: readonly string[], segments: readonly string[]): boolean {
+  const fitsLength = pattern.at(-1) === SUBPATH
+    ? segments.length >= pattern.length
+    : segments.length === pattern.length;
+  return fitsLength &&
+    pattern.every((segment, at) => segment === segments[at] || isWildcard(segment) || isWildcard(segments[at]!));
 }
 
 function patternOf(target: FaultTarget): Pattern {
   const apis = KAFKA_HANDLERS.map(({ api }) => api.name);
   if (apis.includes(target)) return target;
   const named = ROUTES.find(({ operationId }) => operationId === target);
-  if (named !== undefined) return segmentsOf(named.method, named.path);
+  if (named !== undefined) return patternOfRoute(named);
   const [method = "", path = ""] = String(target).split(" ");
   const pattern = segmentsOf(method, path);
-  if (ROUTES.some((route) => overlaps(pattern, segmentsOf(route.method, route.path)))) return pattern;
-  throw new TypeError(
+  if (ROUTES.some((route) => overlaps(patternOfRoute(route), pattern))) return pattern;
+  throw new SentinelError(
+    "invalid_parameter",
     `Unknown fault target ${JSON.stringify(target)}. Use a route such as "POST /v1/topics/orders/records", a Kafka ` +
       `API (${apis.sort().join(", ")}) or an HTTP operation (${ROUTES.map((each) => each.operationId).join(", ")})`,
   );
@@ -227,13 +243,19 @@ function patternOf(target: FaultTarget): Pattern {
 function kafkaErrorOf(error: FaultError): number {
   const found = Object.entries(KAFKA_ERRORS).find(([name, code]) => name === error || code === error);
   if (found !== undefined && found[1] !== KAFKA_ERRORS.NONE) return found[1];
-  throw new TypeError(`Unknown Kafka error ${JSON.stringify(error)}. Use a name such as "NOT_LEADER_OR_FOLLOWER"`);
+  throw new SentinelError(
+    "invalid_parameter",
+    `Unknown Kafka error ${JSON.stringify(error)}. Use a name such as "NOT_LEADER_OR_FOLLOWER"`,
+  );
 }
 
 function httpErrorOf(error: FaultError): number | ErrorCode {
   if (typeof error === "number") validateInteger("An HTTP error status", error, 400, 599);
   else if (!Object.hasOwn(ERRORS, error)) {
-    throw new TypeError(`Unknown HTTP error ${JSON.stringify(error)}. Use a code such as "overloaded", or a status`);
+    throw new SentinelError(
+      "invalid_parameter",
+      `Unknown HTTP error ${JSON.stringify(error)}. Use a code such as "overloaded", or a status`,
+    );
   }
   return error as number | ErrorCode;
 }
@@ -254,9 +276,7 @@ function httpRequest({ method, url }: Request, node: NodeId): IncomingRequest {
   return {
     node,
     clientId: null,
-    matches: (pattern) =>
-      typeof pattern !== "string" && pattern.length === segments.length &&
-      pattern.every((segment, at) => isWildcard(segment) || segment === segments[at]),
+    matches: (pattern) => typeof pattern !== "string" && overlaps(pattern, segments),
     names: (resource, name) => segments[2] === `${resource}s` && segments[3] === encodeURIComponent(name),
   };
 }

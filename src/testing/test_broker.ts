@@ -170,16 +170,22 @@ class EmbeddedBroker<Token extends string> implements TestBroker<Token> {
     const running = this.nodes.filter(({ id, isRunning }) => isRunning && replicas.includes(id));
     const target = to === undefined ? running[(running.indexOf(from) + 1) % running.length]! : this.node(idOf(to));
     if (to === undefined && target === from) {
-      throw new Error(`Cannot move the leader of ${name}: no other replica is running. Use startBroker({ nodes: 3 })`);
+      throw new SentinelError(
+        "invalid_parameter",
+        `Cannot move the leader of ${name}: no other replica is running. Use startBroker({ nodes: 3 })`,
+      );
     }
     if (!running.includes(target)) {
       const ids = running.map(({ id }) => id).join(", ");
-      throw new Error(`Cannot move the leader of ${name} to node ${target.id}: the running replicas are on ${ids}`);
+      throw new SentinelError(
+        "invalid_parameter",
+        `Cannot move the leader of ${name} to node ${target.id}: the running replicas are on ${ids}`,
+      );
     }
     await this.#waitFor(() => {
       const leader = this.#agreedLeader(topic, partition);
       if (leader === target) return null;
-      leader?.broker!.transferPartition(topic, partition, target.id);
+      leader?.broker?.transferPartition(topic, partition, target.id);
       return `node ${target.id} is not the leader of ${name}`;
     });
     return target;
@@ -204,7 +210,9 @@ class EmbeddedBroker<Token extends string> implements TestBroker<Token> {
   }
 
   async #restart(node: EmbeddedNode): Promise<void> {
-    if (this.#stopping !== null) throw new Error(`Cannot restart node ${node.id}: the broker has been stopped`);
+    if (this.#stopping !== null) {
+      throw new SentinelError("shutting_down", `Cannot restart node ${node.id}: the broker has been stopped`);
+    }
     const release = this.#host.runtime.keepAlive();
     try {
       await node.launch(this.#stopRequested.promise);
@@ -267,10 +275,10 @@ class EmbeddedBroker<Token extends string> implements TestBroker<Token> {
     const { clock } = this.#host;
     const untilMs = clock.monotonicMs() + TEST_LIMITS.waitMsMax;
     for (let reason = obstacle(); reason !== null; reason = obstacle()) {
-      if (this.#stopping !== null) throw new Error(`The broker was stopped while ${reason}`);
+      if (this.#stopping !== null) throw new SentinelError("shutting_down", `The broker was stopped while ${reason}`);
       if (clock.monotonicMs() >= untilMs) {
         const running = `${this.#running().length} of ${this.nodes.length} nodes are running`;
-        throw new Error(`Timed out after ${TEST_LIMITS.waitMsMax} ms: ${reason} (${running})`);
+        throw new SentinelError("timed_out", `Timed out after ${TEST_LIMITS.waitMsMax} ms: ${reason} (${running})`);
       }
       const release = this.#host.runtime.keepAlive();
       await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
@@ -310,7 +318,9 @@ function requiresCredentials({ users, tokens }: TestBrokerOptions): boolean {
 
 function settingsOf(options: TestBrokerOptions, id: NodeId, cluster: NonNullable<Settings["cluster"]>): Settings {
   const memory = isInMemory(options);
-  if (!memory && options.dataPath === undefined) throw new TypeError("memory: false requires a dataPath");
+  if (!memory && options.dataPath === undefined) {
+    throw new SentinelError("invalid_parameter", "memory: false requires a dataPath");
+  }
   const data = options.dataPath ?? "/memory";
   return settingsWith({
     ...(cluster.length === 0

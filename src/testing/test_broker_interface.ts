@@ -54,6 +54,8 @@ export interface TestPermissions {
   /** Consumer groups and queues that it may use. */
   readonly groups?: readonly string[];
   readonly transactionalIds?: readonly string[];
+  /** Durable Streams that it may create, write, read and delete. */
+  readonly streams?: readonly string[];
   /** Other rules, such as `deny read topic orders-eu*` or `describe cluster`. */
   readonly rules?: readonly string[];
 }
@@ -199,8 +201,8 @@ export interface FaultOptions {
 }
 
 /**
- * Makes the broker misbehave. A request is affected by at most one fault, the oldest that matches. Each method throws a
- * `TypeError` for an unknown target, error or option.
+ * Makes the broker misbehave. A request is affected by at most one fault, the oldest that matches. Each method throws
+ * for an unknown target, error or option.
  *
  * @example
  * ```ts

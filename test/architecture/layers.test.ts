@@ -1,6 +1,14 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { findCycle, findImportCycles, findWrongImports, importsOf, MAY_IMPORT, MAY_IMPORT_PACKAGES } from "./layers.ts";
+import {
+  findCycle,
+  findImportCycles,
+  findWrongImports,
+  importsOf,
+  MAY_IMPORT,
+  MAY_IMPORT_PACKAGES,
+  staticImportsOf,
+} from "./layers.ts";
 import { readSourceFiles } from "./source_files.ts";
 
 test("imports in src/ follow the layer table", async () => {
@@ -36,6 +44,23 @@ test("no production entry point imports the test broker", async () => {
     ok(testingFilesOf(`adapters/${runtime}/testing.ts`).includes("src/testing/faults.ts"));
   }
   for (const client of ["client", "cbor_client", "tokens"]) deepEqual(testingFilesOf(`adapters/web/${client}.ts`), []);
+});
+
+test("a standalone broker starts without loading the optional features", async () => {
+  const files = [...await readSourceFiles("src"), ...await readSourceFiles("adapters")];
+  const imports = staticImportsOf(files);
+  const loaded = new Set(["adapters/bun/main.ts"]);
+  for (const path of loaded) for (const target of imports.get(path) ?? []) loaded.add(target);
+  ok(loaded.has("src/server/server.ts"));
+  const optional = [
+    "src/cli/all_commands.ts",
+    "src/client/native/native_client.ts",
+    "src/protocols/grpc/grpc_session.ts",
+    "src/protocols/native/native_session.ts",
+    "src/server/peers/bootstrap.ts",
+    "src/tiered_storage/tiered_storage.ts",
+  ];
+  deepEqual(optional.filter((path) => loaded.has(path) || !imports.has(path)), []);
 });
 
 test("findImportCycles() reports value imports and ignores type imports", () => {

@@ -253,13 +253,18 @@ export function findCycle(table: Readonly<Record<string, readonly string[]>>): s
   }
 }
 
-/** Cycles of imports that exist at run time, each as `a -> b -> a`. Type-only and dynamic imports are not counted. */
-export function findImportCycles(files: readonly SourceFile[]): string[] {
-  const imports = new Map(files.map(({ path, text }) => [
+/** The files that each file loads as soon as it is loaded itself. */
+export function staticImportsOf(files: readonly SourceFile[]): Map<string, string[]> {
+  return new Map(files.map(({ path, text }) => [
     path,
     [...text.matchAll(/^(?:import|export) (?!type )[^;]*?from "(\.[^"]+)";/gm)]
       .map((match) => new URL(match[1]!, `file:///${path}`).pathname.slice(1)),
   ]));
+}
+
+/** Cycles of imports that exist at run time, each as `a -> b -> a`. Type-only and dynamic imports are not counted. */
+export function findImportCycles(files: readonly SourceFile[]): string[] {
+  const imports = staticImportsOf(files);
   const cycles: string[] = [];
   const visited = new Set<string>();
   const visit = (path: string, stack: readonly string[]): void => {

@@ -46,6 +46,8 @@ test("outbound connections are opened only by code that uses operator-configured
     "src/server/metadata_push.ts",
     // `--cluster`
     "src/server/peers/peer_network.ts",
+    // The other nodes of a test cluster.
+    "src/testing/peer_switch.ts",
   ]);
 });
 

@@ -46,6 +46,8 @@ test("faults fail, drop and delay the matching HTTP requests", async () => {
   equal((await produce(http, "b", "other topic")).status, 200);
   const { status, body } = await produce(http, "a", "failed");
   deepEqual([status, body.code, (await produce(http, "a", "failed")).status], [429, "overloaded", 502]);
+  faults.fail("appendToStream", 504);
+  equal((await post(`${http}/v1/stream/chats/1`, {})).status, 504);
 
   {
     using _ = faults.dropRequest("POST /v1/topics/*/records", { times: Infinity });
@@ -67,7 +69,10 @@ test("faults fail, drop and delay the matching HTTP requests", async () => {
 test("closeConnections() resets Kafka and HTTP connections, and the broker keeps serving", async () => {
   await using broker = await startBroker();
   const apiVersions = Uint8Array.of(0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255);
-  const requests = [[`//${broker.kafka}`, apiVersions], [broker.http, "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n"]];
+  const requests = [[`//${broker.kafka}`, apiVersions], [
+    broker.http,
+    "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n",
+  ]];
   const closed: Promise<unknown>[] = [];
   for (const [address, request] of requests as [string, string | Uint8Array][]) {
     const socket = connect(Number(new URL(address, "http://x").port), "127.0.0.1").on("error", () => {});
@@ -215,6 +220,11 @@ test("instanceof ClientError recognizes the errors of another bundle", () => {
   class Subclass extends ClientError {}
   brand(Copy, "ClientError");
   const error = new ClientError("unknown_topic", "");
-  deepEqual([new Copy(), error, new Error(), null].map((each) => each instanceof ClientError), [true, true, false, false]);
+  deepEqual([new Copy(), error, new Error(), null].map((each) => each instanceof ClientError), [
+    true,
+    true,
+    false,
+    false,
+  ]);
   deepEqual([error, new Subclass("unknown_topic", "")].map((each) => each instanceof Subclass), [false, true]);
 });

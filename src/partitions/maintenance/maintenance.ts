@@ -36,16 +36,16 @@ export class Maintenance {
     const { topics, lsm, counters, settings, retainedOffsets, compactableOffset, onError } = options;
     const { clock } = platform;
     this.retention = new Retention({
-        topics,
-        clock,
-        retainedOffsets: (topic) =>
-          retainedOffsets(topic).catch((thrown: unknown) => {
-            const { code, message } = asSentinelError(thrown);
-            onError(new SentinelError(code, `Retention of ${topic} is postponed until its queues respond: ${message}`));
-            throw thrown;
-          }),
-        everyMs: settings.retentionCheckMs,
-        onError: () => counters.errors += 1,
+      topics,
+      clock,
+      retainedOffsets: (topic) =>
+        retainedOffsets(topic).catch((thrown: unknown) => {
+          const { code, message } = asSentinelError(thrown);
+          onError(new SentinelError(code, `Retention of ${topic} is postponed until its queues respond: ${message}`));
+          throw thrown;
+        }),
+      everyMs: settings.retentionCheckMs,
+      onError: () => counters.errors += 1,
     });
     const tasks: MaintenanceTask[] = [
       this.retention,

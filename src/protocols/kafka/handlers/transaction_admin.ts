@@ -1,5 +1,4 @@
 /** The APIs with which tools find and abort transactions (KIP-664). DescribeProducers has its own file. */
-import { RE2JS } from "re2js";
 import { TRANSACTION_STATUSES } from "../../../base/transaction.ts";
 import { TRANSACTION_LIMITS } from "../../../base/transaction_limits.ts";
 import type { TransactionDescription } from "../../../coordinator/transaction/transaction_service.ts";
@@ -37,7 +36,7 @@ export const describeTransactionsHandler = defineHandler(describeTransactionsApi
 /** ListTransactions (API 66). Lists the ids that this node coordinates. */
 export const listTransactionsHandler = defineHandler(listTransactionsApi, {
   async handle({ stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }, context) {
-    const matches = matcherOf(transactionalIdPattern);
+    const matches = await matcherOf(transactionalIdPattern);
     if (matches === null) return notListed(KAFKA_ERRORS.INVALID_REGULAR_EXPRESSION);
     const listed = await context.broker.transactions.list({
       ...stateFilters.length > 0 && { statuses: TRANSACTION_STATUSES.filter((each) => stateFilters.includes(each)) },
@@ -116,9 +115,11 @@ function notListed(errorCode: number) {
 }
 
 /** Returns null for an invalid pattern. Like Kafka, this uses RE2, whose matching time is linear in the input. */
-function matcherOf(pattern: string | null): ((id: string) => boolean) | null {
+async function matcherOf(pattern: string | null): Promise<((id: string) => boolean) | null> {
   if (pattern === null || pattern === "") return () => true;
   if (pattern.length > TRANSACTION_LIMITS.patternCharsMax) return null;
+  // deno-lint-ignore core/no-dynamic-import -- the library is large, and the simulator sends no patterns.
+  const { RE2JS } = await import("re2js");
   try {
     const compiled = RE2JS.compile(pattern);
     return (id) => compiled.matches(id);
