@@ -1,4 +1,5 @@
 /** Committed reads, each checked against the history, and the other requests that change what they return. */
+import { asSentinelError } from "../../../src/base/errors.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import type { FetchPartition } from "../../../src/partitions/types.ts";
 import { QueueClient } from "../cluster/queue/queue_client.ts";
@@ -56,7 +57,10 @@ export async function interfere(world: TransactionsWorld): Promise<void> {
     if (!world.decides(`plain ${step}`, deletes ? "deletes records" : "writes a record")) continue;
     if (deletes) {
       const before = Math.max(0, world.model.ledger(EVENTS, 0).endOffset - random.below(12));
-      await client.attempt((broker) => broker.deleteRecords(EVENTS, 0, before, 300));
+      // A tiered partition throws the disk's own error, which protocol handlers convert in the same way.
+      await client.attempt((broker) =>
+        broker.deleteRecords(EVENTS, 0, before, 300).catch((thrown) => Promise.reject(asSentinelError(thrown)))
+      );
     } else {
       const [topic, record] = [random.pick([EVENTS, TABLE]), recordOf(`key ${random.below(4)}`, `plain ${step}`)];
       await client.attempt((broker) => broker.produceRecords(topic, [{ record }], { acks: "all" }));
