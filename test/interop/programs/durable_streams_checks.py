@@ -13,7 +13,8 @@ for live in ["long-poll", "sse"]:
         known = response.read_json()
     expected = known + [{"n": len(known)}]
     received = []
-    with stream(url, live=live) as response:
+    # The protocol requires an offset for live reads, and this client sends none by default.
+    with stream(url, offset="-1", live=live) as response:
         for message in response.iter_json():
             received.append(message)
             if received == known:
