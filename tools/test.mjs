@@ -237,6 +237,7 @@ const SIMULATION_SEEDS = {
   "single-consumers": [3, 500],
   "cluster-consumers": [2, 500],
   "cluster-delayed": [2, 500],
+  "cluster-streams": [1, 500],
   "cluster-queue": [2, 500],
   "transactions": [3, 4000],
   "cluster-transactions": [1, 1000],

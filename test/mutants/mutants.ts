@@ -8,6 +8,7 @@ import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { DEDUP_MUTANTS } from "./dedup_mutants.ts";
 import { SCHEDULER_MUTANTS } from "./scheduler_mutants.ts";
+import { STREAM_MUTANTS } from "./stream_mutants.ts";
 import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { JOURNAL_MUTANTS } from "./journal_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
@@ -255,6 +256,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_GROUP_MUTANTS,
   ...DEDUP_MUTANTS,
   ...SCHEDULER_MUTANTS,
+  ...STREAM_MUTANTS,
   ...BACKUP_MUTANTS,
   ...COMPACTION_MUTANTS,
   mutant("committed offset visible before it is durable", "offset_commits", [

@@ -37,6 +37,8 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly hasDedupCallers?: boolean;
   /** Whether a client schedules and cancels records. See `scheduling_client.ts`. */
   readonly hasDelayedRecords?: boolean;
+  /** Whether clients use Durable Streams. See `stream_sessions.ts`. */
+  readonly hasStreams?: boolean;
   /** Whether workers and a push endpoint process jobs. See `queue/queue_scenario.ts`. */
   readonly hasQueues?: boolean;
   /** Whether classic and KIP-848 members share groups. See `consumers/consumer_scenario.ts`. */
@@ -89,6 +91,16 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
     deleteOneIn: 0,
     thinkMs: 100,
     durationMs: 10_000,
+  },
+  "cluster-streams": {
+    hasStreams: true,
+    clients: 0,
+    topics: 1,
+    groups: 0,
+    groupMembers: 0,
+    deleteOneIn: 0,
+    thinkMs: 100,
+    durationMs: 12_000,
   },
   "cluster-dedup": {
     hasDedupCallers: true,

@@ -1,6 +1,7 @@
 /** The cluster world: several hosts, each with its own disk and one node, and clients that know all nodes. */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
+import { STREAM_LIMITS } from "../../../src/base/stream_limits.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { METADATA_LOG_SETTINGS } from "../../../src/metadata/metadata_log.ts";
@@ -27,6 +28,7 @@ import { nothingMissing } from "./checkers/nothing_missing.ts";
 import { PUSH_ALLOW } from "./queue/queue_workers.ts";
 import { runCluster } from "./run_cluster.ts";
 import type { TopicHistory } from "./history.ts";
+import { LOWERED_STREAM_LIMITS } from "./stream_sessions.ts";
 
 const CHECKERS = [oneRecordPerOffset, nothingMissing] as const;
 
@@ -70,6 +72,7 @@ export class ClusterWorld extends HostsRun {
       const [peerUnsentBytesMax, peerBacklogBytesMax] = limits.pick([[300, 1_000_000], [4_000, 16_000]] as const);
       this.lower(LIMITS, { peerUnsentBytesMax, peerBacklogBytesMax });
     }
+    if (configuration.hasStreams) this.lower(STREAM_LIMITS, LOWERED_STREAM_LIMITS);
     if (this.changesMembers && limits.chance(1, 2)) this.trimMetadataOften();
   }
 
@@ -123,6 +126,7 @@ export class ClusterWorld extends HostsRun {
     return {
       replaceNodeAfterMs: this.random.stream("replacement").pick([1_000, 5_000]),
       ...this.hasFault(WRONG_CLOCK) && { retentionCheckMs: 500 },
+      ...this.configuration.hasStreams && { compactionCheckMs: 1_000 },
       ...this.configuration.hasQueues && { retentionCheckMs: 500, pushAllow: PUSH_ALLOW },
       ...this.configuration.hasConsumers && CONSUMER_SETTINGS,
     };

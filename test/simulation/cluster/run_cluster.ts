@@ -15,6 +15,7 @@ import { survivePermanentFailure } from "./permanent_failure.ts";
 import { QueueScenario } from "./queue/queue_scenario.ts";
 import { SchedulingClient } from "./scheduling_client.ts";
 import { StatusPoller } from "./status_poller.ts";
+import { StreamSessions } from "./stream_sessions.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 export async function runCluster(world: ClusterWorld): Promise<void> {
@@ -50,6 +51,8 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
     world.spawn(() => scheduling.follow());
     world.spawn(() => scheduling.watchClocks());
   }
+  const streams = world.configuration.hasStreams ? new StreamSessions(world) : null;
+  if (streams !== null) { for (const lane of ["lane0", "lane1", "lane2"]) world.spawn(() => streams.run(lane)); }
   const queues = world.configuration.hasQueues ? new QueueScenario(world) : null;
   if (queues !== null) world.spawn(() => queues.run());
   const consumers = world.configuration.hasConsumers ? new ConsumerScenario(world) : null;
@@ -60,6 +63,7 @@ export async function runCluster(world: ClusterWorld): Promise<void> {
   await finishCluster(world, actors, committers);
   await dedup?.finish();
   await scheduling?.finish();
+  await streams?.finish();
   await queues?.finish();
   if (world.configuration.hasPermanentFailure) await survivePermanentFailure(world, admin, committers);
 }
