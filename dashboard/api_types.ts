@@ -24,6 +24,7 @@ export interface NodeState {
   readonly eventLoopDelayMs: number | null;
   readonly disk: { readonly path: string; readonly totalBytes: number | null; readonly usableBytes: number | null };
   readonly dashboardWrite: boolean;
+  readonly streams: { readonly count: number; readonly readers: number; readonly appends: number };
   readonly history: History;
 }
 

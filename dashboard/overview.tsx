@@ -54,6 +54,7 @@ export function Overview() {
           label="Summary"
           stats={[
             ...summaryStats(topics.value, groups.value ?? []),
+            ...streamStats(state, isCluster),
             ...isCluster ? clusterStats(cluster, topics.value) : nodeStats(state),
           ]}
         />
@@ -93,6 +94,13 @@ function summaryStats(topics: readonly LiveTopic[], groups: readonly GroupRow[])
       note: `total backlog ${formatCount(groups.reduce((all, group) => all + backlogOf(group), 0))}`,
     },
   ];
+}
+
+/** Empty on a node that has no durable streams. */
+function streamStats({ id, streams: { count, readers, appends } }: NodeState, isCluster: boolean): readonly Stat[] {
+  if (count === 0 && appends === 0) return [];
+  const note = `${plural(readers, "live reader")}, ${plural(appends, "append")}`;
+  return [{ name: isCluster ? `Streams on node ${id}` : "Streams", value: formatCount(count), note }];
 }
 
 function clusterStats({ nodes, down, controller }: Cluster, topics: readonly LiveTopic[]): readonly Stat[] {

@@ -27,6 +27,9 @@ export const nodeSchema = z.lazy(() =>
     eventLoopDelayMs: z.number().nullable().describe("Maximum over the last 10 seconds"),
     disk: z.object({ path: z.string(), totalBytes: count.nullable(), usableBytes: count.nullable() }),
     dashboardWrite: z.boolean().describe("Whether the dashboard shows controls that modify state"),
+    streams: z.object({ count, readers: count, appends: count }).describe(
+      "Durable streams in the partitions that this node leads, their waiting readers, and appends since the start",
+    ),
     history: z.object({
       times: z.array(count),
       recordsIn: perSecond,
@@ -46,6 +49,7 @@ export async function getNode(app: HttpAppContext, exchange: Exchange): Promise<
   const { broker, node } = app;
   const { path, totalBytes, usableBytes } = await broker.describeLogDirectory();
   const steps = node?.history.since(after) ?? [];
+  const { streams, waitingReaders, appends } = broker.streams.ownStats;
   return respond(exchange, 200, {
     id: broker.describeCluster().nodes[0]!.id,
     version: node?.version ?? "",
@@ -57,6 +61,7 @@ export async function getNode(app: HttpAppContext, exchange: Exchange): Promise<
     // An in-memory broker has no disk, so it reports no usable bytes.
     disk: { path, totalBytes, usableBytes: totalBytes === null ? null : usableBytes },
     dashboardWrite: app.dashboardWrite ?? false,
+    streams: { count: streams, readers: waitingReaders, appends },
     history: {
       times: steps.map(({ timeMs }) => timeMs),
       recordsIn: steps.map(({ recordsIn }) => recordsIn),
