@@ -12,6 +12,7 @@ import { createTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal } from "../clients/checks.mjs";
 import { startHostileProxy } from "../client/http/hostile_proxy.ts";
+import { checkChatPage } from "./chat_example.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { readExamples, runSteps, startWrangler } from "./worker_examples.ts";
 import { startWorkerd, WRANGLER_CONFIG } from "./workerd.ts";
@@ -47,6 +48,7 @@ async function checkReadme(folder: string): Promise<void> {
 async function run(): Promise<void> {
   await using folder = await createTemporaryDirectory();
   await checkReadme(folder.path);
+  if (IS_NAMED) await check("the chat page survives a reload and a broker crash", () => checkChatPage(folder.path));
   const dataPath = join(folder.path, "data");
   let broker = await startBroker("bun", { dataPath });
   await using proxy = await startHostileProxy(broker.http);
