@@ -36,6 +36,7 @@ import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.t
 import { keyedHttp, smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
 import { startUp } from "./workloads/startup.ts";
+import { streams } from "./workloads/streams.ts";
 import { tls } from "./workloads/tls.ts";
 import { lsmLog } from "./workloads/lsm_log.ts";
 import type { Workload } from "./workload.ts";
@@ -84,6 +85,7 @@ export const WORKLOADS: readonly Workload[] = [
   natsCluster,
   largeBatches,
   queue,
+  streams,
   shutdown,
   clusterPartitions,
   kafkaConnections,

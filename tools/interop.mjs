@@ -27,6 +27,7 @@ const TIMING_SENSITIVE = [
   "proxies",
   "queue_drill",
   "signed_tokens",
+  "streams_drill",
   "workerd_cluster",
 ];
 
