@@ -67,7 +67,7 @@ export interface BinaryConnectionOptions {
   readonly buffers?: BufferPool;
   /** The session factories are called on the first frame of their protocol. */
   /** Called before a session of the protocol is opened. Returns null if there is nothing to wait for. */
-  readonly loadProtocol?: (protocol: "native" | "grpc") => Promise<unknown> | null;
+  readonly loadProtocol?: (protocol: "kafka" | "native" | "grpc") => Promise<unknown> | null;
   readonly openNativeSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
   readonly openKafkaSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
   /** Handles HTTP/2 connections. Without it, the HTTP/2 preface is rejected as an oversized frame. */
@@ -295,8 +295,7 @@ export class BinaryConnection {
   }
 
   #loadProtocolOf(body: Uint8Array): Promise<unknown> | null {
-    if (this.#native !== null || frameType(body) < NATIVE_TYPE_MIN) return null;
-    return this.#options.loadProtocol?.("native") ?? null;
+    return this.#options.loadProtocol?.(frameType(body) < NATIVE_TYPE_MIN ? "kafka" : "native") ?? null;
   }
 
   async #serveGrpc(chunk: Uint8Array, openSession: GrpcConnectionOptions["openSession"]): Promise<void> {

@@ -38,7 +38,6 @@ import type { Platform } from "../platform/platform.ts";
 import type { ServerIdentity, TlsPeer } from "../platform/tls.ts";
 import { FetchSessions } from "../protocols/kafka/fetch_sessions.ts";
 import { HandlerRegistry, type KafkaHandler, type KafkaServices } from "../protocols/kafka/handler.ts";
-import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { adminPasswords as readAdminPasswords, bucketKeys, pushKeys } from "../sasl/secret_file.ts";
 import { MemoryBudget } from "./memory_budget.ts";
@@ -61,8 +60,9 @@ import { readSecretFile } from "./read_secret_file.ts";
 import { StartupListener } from "./startup_listener.ts";
 import { DiskErrorLogger } from "./disk_error_logger.ts";
 
-/** Loaded by their first connection, because many brokers never get one. */
+/** Each is loaded by its first connection, because few brokers serve all of them. */
 const PROTOCOLS = {
+  kafka: new LazyModule(() => import("../protocols/kafka/handlers.ts")),
   native: new LazyModule(() => import("../protocols/native/native_session.ts")),
   grpc: new LazyModule(() => import("../protocols/grpc/grpc_session.ts")),
 };
@@ -439,7 +439,7 @@ class ServerParts implements Server {
       requestTimes: this.#requestTimes,
       onInternalError,
     };
-    const kafkaHandlers = new HandlerRegistry(KAFKA_HANDLERS.map(wrapKafkaHandler));
+    let kafkaHandlers: HandlerRegistry | undefined;
     return BinaryListener.open({
       network,
       clock,
@@ -468,7 +468,7 @@ class ServerParts implements Server {
       openKafkaSession: (peer, tls) =>
         new KafkaSession(
           { ...kafkaServices, saslSession: this.#openSaslSession("kafka", peer, tls) },
-          kafkaHandlers,
+          kafkaHandlers ??= new HandlerRegistry(PROTOCOLS.kafka.exports.KAFKA_HANDLERS.map(wrapKafkaHandler)),
           peer,
         ),
       openGrpcSession: (hooks, peer, tls) =>

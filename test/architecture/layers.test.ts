@@ -56,6 +56,7 @@ test("a standalone broker starts without loading the optional features", async (
     "src/cli/all_commands.ts",
     "src/client/native/native_client.ts",
     "src/protocols/grpc/grpc_session.ts",
+    "src/protocols/kafka/handlers.ts",
     "src/protocols/native/native_session.ts",
     "src/server/peers/bootstrap.ts",
     "src/tiered_storage/tiered_storage.ts",
