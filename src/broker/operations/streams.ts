@@ -160,7 +160,8 @@ async function create(node: BrokerNode, name: string, request: types.CreateReque
 async function locate(node: BrokerNode, name: string): Promise<PartitionId> {
   node.assertRunning();
   validateName(name);
-  await node.refreshIfUnknown([STREAMS_TOPIC]);
+  // Clients treat a missing stream as deleted, so a best-effort refresh of the metadata is not enough.
+  if (node.member !== null && node.streams.partitionOf(name) === null) await node.controllerClient.sync();
   const partition = node.streams.partitionOf(name);
   if (partition === null) mustExist(name, null);
   return partition!;

@@ -12,6 +12,7 @@ import type { StoredRecord } from "../../../src/records/record.ts";
 import { aclAuthorizer } from "../../../src/security/authorizer.ts";
 import { type OperatedNode, OperatorFixture } from "../../cluster/operator_fixture.ts";
 import type { FaultyDisk } from "../../storage/faulty_disk.ts";
+import { deepTest } from "../../test_size.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array | null): string | null => bytes && new TextDecoder().decode(bytes);
@@ -99,7 +100,7 @@ test("concurrent appends to one stream are validated against each other before t
   equal(await client.read("a"), "012");
 });
 
-test("a new leader keeps a stream's producers and waiting readers, and restarts its TTL", async () => {
+deepTest("a new leader keeps a stream's producers and waiting readers, and restarts its TTL", async () => {
   const world = new OperatorFixture();
   const nodes = await world.bootstrap("n1,n2,n3");
   await clientOf(world, nodes[1].broker.routed).create("a", "", { ttlSeconds: 10 });
@@ -114,6 +115,14 @@ test("a new leader keeps a stream's producers and waiting readers, and restarts 
   equal((await client.append("a", "1", producer(0))).hasAppended, false);
   await client.append("a", "2", producer(1));
   equal(decode((await world.done(waiting)).body), "2");
+});
+
+test("a node that is cut off and does not know __streams does not report a stream as missing", async () => {
+  const world = new OperatorFixture();
+  const nodes = await world.bootstrap("n1,n2,n3");
+  for (const node of [nodes[1], nodes[2]]) world.crash(node);
+  await world.pass(10_000);
+  await rejects(clientOf(world, nodes[3].broker.routed).read("a"), { code: "not_leader" });
 });
 
 test("compaction removes deleted and expired streams from an idle log, and keeps every other message", async () => {
