@@ -10,14 +10,18 @@ import { withLock } from "../../tools/lock.mjs";
 import { nodeProgram } from "../../tools/node_program.mjs";
 import { buildPackage } from "../../tools/package.mjs";
 import { BUN, DENO, ROOT, TSC } from "../../tools/paths.mjs";
+import { IS_NAMED } from "./counted_checks.mjs";
 import { cacheDirectory, CannotRun, install } from "./suite.mjs";
 
 const NAME = "@sentinel-log/broker";
 const RUNNERS = ["vitest@5.1.2", "jest@30.5.2", "jsdom@31.3.0", "@sinonjs/fake-timers@15.5.0", "kafkajs@2.2.4"];
 const NODE_MAJORS = [22, 24];
 const COMMAND_MS_MAX = 5 * 60_000;
-/** docs/testing.md promises this for each of its Vitest examples. */
-const EXAMPLE_MS_MAX = 1_000;
+/**
+ * docs/testing.md promises a second for each of its Vitest examples. Only the long form can check that, because it has
+ * the machine to itself.
+ */
+const EXAMPLE_MS_MAX = IS_NAMED ? 1_000 : Infinity;
 /** A busy host can slow down any single run, so each example's best time counts. */
 const EXAMPLE_RUNS_MAX = 3;
 
@@ -156,7 +160,7 @@ async function checkUnderNode(major, runners, project) {
   );
   if (major === NODE_MAJORS.at(-1)) {
     await check(
-      `${name}: the Vitest examples of docs/testing.md pass, each in under a second`,
+      `${name}: the Vitest examples of docs/testing.md pass${IS_NAMED ? ", each in under a second" : ""}`,
       () => checkDocumentedTests(project, node, bin("vitest/vitest.mjs"), env),
     );
   }
