@@ -48,9 +48,9 @@ const HELP = `Check the backup in the object store.
 "status" asks a running broker how far the bucket is behind. It exits with code 1 if that is unknown
 or uploads are failing, and with --wait if the upload does not finish in time.
 
-"verify" downloads and checks everything that a restore or a resume would read, and exits with code 1
-if something is missing or corrupt. It needs no broker and writes nothing, so it is safe while the
-bucket is in use. Pass the broker's --secret-file if it has one.
+"verify" downloads and checks everything that a restore or a resume would read, and exits with
+code 1 if something is missing or corrupt. It needs no broker and writes nothing, so it is safe
+while the bucket is in use. Pass the broker's --secret-file if it has one.
 
 Usage:
   sentinel backup [command] [flags]
