@@ -32,9 +32,9 @@ test("DescribeAcls omits ACLs for streams, whose resource type Kafka clients can
   const rules = [rule("describe cluster kafka-cluster")];
   const kafka = await server.kafka();
   await oauthBearer(kafka, (await security.createToken({ name: "admin-tool", rules, expiresMs: null })).token);
-  const { resources } = await kafka.ask(describeAclsApi, 3, {
+  const response = await kafka.ask(describeAclsApi, 3, {
     ...{ resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 },
     ...{ resourceNameFilter: null, principalFilter: null, hostFilter: null },
   });
-  deepEqual(resources.map(({ resourceName }) => resourceName), ["b"]);
+  deepEqual(response?.resources.map(({ resourceName }) => resourceName), ["b"]);
 });
