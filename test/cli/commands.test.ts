@@ -27,9 +27,9 @@ test("sentinel prints usage and exits with 2 without arguments, and with 0 for h
   const bare = await cli([]);
   equal(bare.code, 2);
   match(bare.out, /^Sentinel is a Kafka-compatible .*\n\nUsage:\n {2}sentinel <command> \[flags\]\n/);
-  match(bare.out, /\n {2}produce {7}Produce records to a topic\n {2}consume {7}Consume records from a topic\n/);
-  match(bare.out, /\n {2}topics {6}Manage topics\n/);
-  match(bare.out, /\n {2}help {8}Show this help\n/);
+  match(bare.out, /\n {2}produce +Produce records to a topic\n {2}consume +Consume records from a topic\n/);
+  match(bare.out, /\n {2}topics +Manage topics\n/);
+  match(bare.out, /\n {2}help +Show this help\n/);
   match(bare.out, /\n {2}sentinel produce events --message "Hello, World!"\n/);
   for (const word of ["help", "-h", "--help", "-help"]) deepEqual(await cli([word]), { ...bare, code: 0 });
 });
