@@ -32,6 +32,9 @@ const TIMEOUT_SECONDS_MAX = 255;
 /** Disables Bun's body limit, which would send an empty 413 and close the connection without calling the handler. */
 const BODY_BYTES_UNBOUNDED = Number.MAX_SAFE_INTEGER;
 
+/** A response of this size fits in the kernel's socket buffer, so a client that stops reading cannot stall it. */
+const UNSTALLED_BYTES_MAX = 64 * 1024;
+
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~-]+)(?::[0-9]{1,5})?$/;
 
 /** Bun checks timeouts every four seconds and may fire one up to that early. Adding this to a timeout compensates. */
@@ -191,7 +194,7 @@ async function serveOne(request: Request, server: Bun.Server<undefined>, host: H
   }
   const context = new BunRequestContext(server, request, host);
   const response = await handler(withAbsoluteUrl(request), context);
-  const guarded = context.isKeptOpen ? withStallTimeout(response, server, request, options.writeStallMsMax) : response;
+  const guarded = context.isKeptOpen ? withStallTimeout(response, server, request, options) : response;
   return context.isBodyRead && !host.isStopping ? guarded : closing(guarded);
 }
 
@@ -207,23 +210,26 @@ function withStallTimeout(
   response: Response,
   server: Bun.Server<undefined>,
   request: Request,
-  writeStallMsMax: number,
+  options: HttpServerOptions,
 ): Response {
-  const stallSeconds = seconds(writeStallMsMax + TICK_MS);
+  const stallSeconds = seconds(options.writeStallMsMax + TICK_MS);
   const { status, statusText, headers, body } = response;
   if (body === null) {
-    server.timeout(request, stallSeconds);
+    server.timeout(request, idleSeconds(options));
     return response;
   }
   const reader = body.getReader();
   const cancelBody = (): void => void reader.cancel().catch(() => {});
   request.signal.addEventListener("abort", cancelBody, { once: true });
   if (request.signal.aborted) cancelBody();
+  let bytes = 0;
   const stream = new ReadableStream<Uint8Array>({
     async pull(controller) {
       server.timeout(request, 0);
       const { done, value } = await reader.read();
-      server.timeout(request, stallSeconds);
+      bytes += value?.length ?? 0;
+      // The last timeout also applies to the idle connection afterward. Bun may still hold a large body at its end.
+      server.timeout(request, done && bytes <= UNSTALLED_BYTES_MAX ? idleSeconds(options) : stallSeconds);
       if (done) controller.close();
       else controller.enqueue(value);
     },

@@ -176,6 +176,8 @@ export class HttpConnection {
       else outgoing.end(Buffer.from(last.buffer, last.byteOffset, last.length).toString("latin1"), "latin1", resolve);
     });
     cancelStallTimeout();
+    // Bun's `node:http` would otherwise keep the stall timeout while the connection is idle.
+    if (this.#isKeptOpen) this.#socket.setTimeout(options.idleMsMax);
   }
 
   /** Times out a TLS client that stops reading, which the socket's own timeout does not detect. */

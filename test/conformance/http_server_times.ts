@@ -92,6 +92,8 @@ function stalledLargeResponse(): Scenario {
       await client.closed;
       assert.ok(client.text.length < 24 * 1024 * 1024);
     },
+    // Only the stall timeout can end the request.
+    options: { idleMsMax: 250_000 },
   };
 }
 
@@ -233,6 +235,23 @@ const scenarios = (): readonly Scenario[] => [
       assert.ok(Math.min(...idleMs) >= 5_000, `closed after ${idleMs.map(Math.round).join(", ")} ms`);
     },
     options: { idleMsMax: 5_000 },
+  },
+  {
+    title: "after a long poll, the connection has the idle timeout and not the stall timeout",
+    handler: (_, context) => {
+      context.keepOpen();
+      return new Response("polled");
+    },
+    run: async (connect) => {
+      const client = connect();
+      const startMs = performance.now();
+      client.send(GET);
+      await client.until("polled");
+      await client.closed;
+      const idleMs = performance.now() - startMs;
+      assert.ok(idleMs >= 9_000, `closed after ${Math.round(idleMs)} ms`);
+    },
+    options: { idleMsMax: 9_000 },
   },
   stalledReader(),
   stalledLargeResponse(),
