@@ -510,6 +510,8 @@ export const LIMITS = {
   groupVerificationAttemptsMax: 3,
   /** Coordinator appends queued for an internal partition. Further requests get a retriable error. */
   internalAppendsQueuedMax: 10_000,
+  /** A coordinator's replay yields to the event loop after this long, so that its node keeps sending heartbeats. */
+  coordinatorReplaySliceMs: 10,
   /** The backoff before a coordinator reloads after a failed append. It doubles while the failures continue. */
   coordinatorReloadBackoffMsMin: 50,
   coordinatorReloadBackoffMsMax: 5_000,

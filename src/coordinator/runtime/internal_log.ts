@@ -78,10 +78,14 @@ export class InternalLog<R> {
   /**
    * Passes every committed record to `target`, in order. An invalid record is logged and affects only its own key. A
    * corrupt batch fails the replay with `storage_error`, because the keys that it changed are unknown.
+   *
+   * A replay can take seconds, and awaiting a read does not always let timers run. It therefore yields explicitly.
+   * Otherwise this node would miss its Raft heartbeats and lose the leadership, and so would each successor.
    */
   async replay(target: ReplayTarget<R>): Promise<void> {
-    const { replica } = this.#options;
+    const { replica, clock } = this.#options;
     if (replica.failure !== null) throw replica.failure;
+    let sliceStartMs = clock.monotonicMs();
     const end = replica.highWatermark;
     let next = replica.startOffset;
     while (next < end) {
@@ -92,6 +96,10 @@ export class InternalLog<R> {
         // Skip Raft and transaction control batches.
         if (!batch.isControl) await this.#apply(batch, next, target);
         next = batch.endOffset;
+        if (clock.monotonicMs() - sliceStartMs < LIMITS.coordinatorReplaySliceMs) continue;
+        // Not 0: while such callbacks follow each other, Deno polls its sockets only on every 61st tick.
+        await new Promise<void>((resolve) => void clock.after(1, resolve));
+        sliceStartMs = clock.monotonicMs();
       }
     }
   }

@@ -6,6 +6,7 @@ import { CoordinatorShard } from "../../../src/coordinator/runtime/coordinator_s
 import { InternalLog, type ReplayTarget } from "../../../src/coordinator/runtime/internal_log.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { AppendOptions, Replica, ReplicaAppend } from "../../../src/cluster/replica.ts";
+import type { Clock } from "../../../src/platform/clock.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "../../../src/records/record_batch.ts";
@@ -67,14 +68,14 @@ class FakeReplica {
   }
 }
 
-function open(replica: FakeReplica, errors: string[] = []): InternalLog<string> {
+function open(replica: FakeReplica, errors: string[] = [], clock: Clock = new ManualClock()): InternalLog<string> {
   const { compression } = currentPlatform({ memory: true });
   const options = {
     replica: replica as unknown as Replica,
     epoch: replica.epoch,
     onError: ({ message }: SentinelError) => void errors.push(message),
     format: TEXT,
-    clock: new ManualClock(),
+    clock,
     compression,
   };
   return new InternalLog(options);
@@ -115,6 +116,29 @@ test("InternalLog.replay logs an invalid record and continues, but fails at a co
   assert.deepEqual(errors, ["Invalid record in __texts-0 at offset 1: bad value. The key is ignored"]);
   replica.batches[2]!.bytes.fill(0xff, BATCH_HEADER_BYTES);
   await assert.rejects(open(replica).replay(collect([])), { code: "storage_error", message: /at offset 2/ });
+});
+
+test("InternalLog.replay yields to the event loop, so that a long load does not delay Raft heartbeats", async () => {
+  const replica = new FakeReplica();
+  const texts = Array.from({ length: 2 * LIMITS.raftElectionMs }, (_, at) => String(at));
+  for (const text of texts) put(replica, text);
+  const read: string[] = [];
+  const turnsMs = [0];
+  // Each record takes a millisecond to restore.
+  const clock: Clock = {
+    nowMs: () => 0,
+    monotonicMs: () => read.length,
+    after: (delayMs, run) => {
+      // On Deno, a delay of 0 does not let sockets be read.
+      if (delayMs > 0) turnsMs.push(read.length);
+      queueMicrotask(run);
+      return () => {};
+    },
+  };
+  await open(replica, [], clock).replay(collect(read));
+  assert.deepEqual(read, texts);
+  const slicesMs = turnsMs.map((startMs, at) => (turnsMs[at + 1] ?? read.length) - startMs);
+  assert.equal(Math.max(...slicesMs), LIMITS.coordinatorReplaySliceMs);
 });
 
 test("InternalLog.append rejects and logs a batch that could not be loaded, and writes none of it", async () => {
