@@ -96,8 +96,8 @@ deepTest("simulation detects mutant scrubbers that miss corruption or report int
         }));
       };
       let violation: Error | null = null;
-      for (let seed = 71; seed <= 300 && violation === null; seed++) {
-        violation = (await run(scriptOf(seed, "rot"))).violation;
+      for (let seed = 1; seed <= 40 && violation === null; seed++) {
+        violation = (await run(scriptOf(seed, "cold-rot"))).violation;
       }
       assert.match(String(violation), expected);
     }

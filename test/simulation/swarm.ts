@@ -91,6 +91,16 @@ export const SCENARIOS: Readonly<Record<string, Partial<SwarmConfiguration>>> = 
   power: { faults: ["power", "crash in recovery"], durability: "fsync" },
   disk: { faults: ["failed sync", "failed write", "failed read", "disk full", "no descriptors", "kill"] },
   rot: { faults: ["bit rot", "stale sector", "corrupt index", "stop"], segmentBytes: 2_000, engines: "log" },
+  // Nothing reads the old segments, so only the scrubber can find their corruption.
+  "cold-rot": {
+    ...{ faults: ["bit rot"], faultEveryMs: 200, durationMs: 8_000, segmentBytes: 400_000, engines: "log" },
+    ...{ usesRetention: false, usesCompaction: false, groupMembers: 0, leaseWorkers: 0 },
+    ...{ clients: 1, topicSlots: 1, partitionsMax: 1, thinkMs: 20, recordBytesMean: 3_000, recordsPerBatchMean: 3 },
+    weights: {
+      ...{ produce: 10, create: 1, read: 0, tail: 0, trim: 0, "if-match": 0 },
+      ...{ delete: 0, alter: 0, sequenced: 0, keyed: 0, lookup: 0 },
+    },
+  },
   network: { faults: ["blocked link", "lost connections", "kill"] },
 };
 
