@@ -34,13 +34,13 @@ const CONTENTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Segments are small so that they load quickly at startup (Kafka's `offsets.topic.segment.bytes`). The batch size limit
- * is high because a group's metadata record can be large.
+ * Segments are small because a new coordinator replays the active one, which compaction does not touch, and a busy
+ * queue appends records for every job. The batch size limit is high because a group's metadata record can be large.
  */
 export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
   "cleanup.policy": "compact",
   "max.message.bytes": "67108864",
-  "segment.bytes": "104857600",
+  "segment.bytes": "16777216",
   "storage.engine": "log",
 };
 
@@ -50,13 +50,11 @@ export const SCHEDULED_TOPIC_CONFIG: TopicConfig = {
   "durability": "fsync",
 };
 
-/** Every transaction appends records, and a failover replays the active segment, which compaction does not touch. */
 export const TRANSACTIONS_TOPIC_CONFIG: TopicConfig = {
   ...OFFSETS_TOPIC_CONFIG,
   "durability": "fsync",
   // Every idempotency key leaves a tombstone, which a new coordinator has to replay.
   "delete.retention.ms": "3600000",
-  "segment.bytes": "16777216",
 };
 
 /** The compaction lag bounds how long the records of a deleted stream stay in the log. */
