@@ -35,6 +35,10 @@ const BODY_BYTES_UNBOUNDED = Number.MAX_SAFE_INTEGER;
 /** A response of this size fits in the kernel's socket buffer, so a client that stops reading cannot stall it. */
 const UNSTALLED_BYTES_MAX = 64 * 1024;
 
+/** A body that is too large is read and dropped if it has at most this size, for at most this long. */
+const DISCARDED_BYTES_MAX = 16 * 1024 * 1024;
+const DISCARD_MS_MAX = 3_000;
+
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~-]+)(?::[0-9]{1,5})?$/;
 
 /** Bun checks timeouts every four seconds and may fire one up to that early. Adding this to a timeout compensates. */
@@ -125,6 +129,24 @@ class BunRequestContext implements RequestContext {
   }
 }
 
+/**
+ * Reads and drops a body that was rejected. Bun closes the connection right after the response, and a client that
+ * is still sending would get a reset instead of the error.
+ */
+async function discardBody(request: Request): Promise<void> {
+  if (request.bodyUsed || Number(request.headers.get("content-length") ?? Infinity) > DISCARDED_BYTES_MAX) return;
+  const reader = request.body!.getReader();
+  const stop = (): void => void reader.cancel().catch(() => {});
+  const cancel = bunClock.after(DISCARD_MS_MAX, stop);
+  try {
+    while (!(await reader.read()).done);
+  } catch {
+    // The client has disconnected.
+  } finally {
+    cancel();
+  }
+}
+
 /** Returns the result of `work`, or fails with `timed_out` without canceling `work`. */
 function withBodyTimeout(work: Promise<Uint8Array>, deadlines: TimeoutQueue, bodyMsMax: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
@@ -194,6 +216,7 @@ async function serveOne(request: Request, server: Bun.Server<undefined>, host: H
   }
   const context = new BunRequestContext(server, request, host);
   const response = await handler(withAbsoluteUrl(request), context);
+  if (response.status === 413 && !context.isBodyRead) await discardBody(request);
   const guarded = context.isKeptOpen ? withStallTimeout(response, server, request, options) : response;
   return context.isBodyRead && !host.isStopping ? guarded : closing(guarded);
 }

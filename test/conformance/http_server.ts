@@ -144,6 +144,19 @@ export function describeHttpServer(name: string, server: HttpServerUnderTest): v
     },
   );
 
+  scenario("a client can finish sending a body that is too large, and gets the error", early, async (connect) => {
+    const client = connect();
+    const [chunk, count] = [new Uint8Array(64 * 1024), 16];
+    client.send(postHead(`Content-Length: ${chunk.length * count}`));
+    // Waiting between chunks gives an early reset time to arrive.
+    for (let sent = 0; sent < count; sent++) {
+      assert.equal(await client.sendMany(chunk, 1), 1);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    await client.closed;
+    assert.equal(client.status, 413);
+  });
+
   scenario("Expect: 100-continue gets an interim response before the body is sent", echo, async (connect) => {
     const client = connect();
     client.send(postHead("Content-Length: 2\r\nExpect: 100-continue"));
