@@ -34,7 +34,7 @@ const ROUNDS = 12;
 type Principal = "user" | "certificate" | "token";
 const PRINCIPALS = bySize<readonly Principal[]>(["certificate"], ["user", "certificate", "token"]);
 /** The sampling interval for the requests that do not need the missing permission. */
-const OTHERS_STEP = bySize(10, 1);
+const OTHERS_STEP = bySize(10, 4, 1);
 
 /** Alternative ACLs that grant the same permission. The test must deny them too. */
 const EQUIVALENT_ACLS: Readonly<Record<string, readonly (readonly [Operation, Resource])[]>> = {

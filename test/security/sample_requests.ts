@@ -44,6 +44,7 @@ export async function openOrders(overrides: Parameters<typeof openBroker>[0] = {
     offsetsTopicPartitions: 1,
     transactionStateLogNumPartitions: 1,
     groupInitialRebalanceDelayMs: 0,
+    groupConsumerAssignmentIntervalMs: 0,
     ...overrides,
   });
   await restoreOrders(opened.broker);
@@ -129,6 +130,8 @@ export async function sendKafka(
   };
   const session = new KafkaSession(services, new HandlerRegistry(KAFKA_HANDLERS), "10.0.0.1:1");
   const request = randomStruct(random, api.request.fields, { version, suggest });
+  // A nullable field is sometimes null. As in Kafka, a transactional batch without an id is denied whatever the ACLs.
+  if (api.name === "Produce" && isTransactional) Object.assign(request, { transactionalId: "orders" });
   const reply = session.handle(requestFrame(api, version, request as never).subarray(4));
   await endWaits(session);
   try {
