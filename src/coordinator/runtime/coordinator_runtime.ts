@@ -93,7 +93,7 @@ export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
     for (const partition of this.#shards) if (typeof partition.machine === "string") partition.close();
   }
 
-  /** Unloads every state machine for good. */
+  /** Unloads every state machine permanently. */
   close(): void {
     for (const shard of this.#shards) shard.close();
   }
