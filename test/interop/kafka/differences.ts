@@ -124,10 +124,10 @@ function unlisted([reason, ...names]: readonly [string, ...string[]]): ExpectedD
   };
 }
 
-/** Configs for which Sentinel has its own values, in `base/limits.ts` and `coordinator/group/types.ts`. */
+/** Configs for which Sentinel has its own values. */
 const DIFFERENT_VALUES =
   "max\\.connections|fetch\\.max\\.bytes|group\\.(?:consumer\\.)?max\\.size|group\\.consumer\\.migration\\.policy|" +
-  "offsets\\.topic\\.num\\.partitions|transaction\\.state\\.log\\.num\\.partitions";
+  "offsets\\.topic\\.(?:num\\.partitions|segment\\.bytes)|transaction\\.state\\.log\\.num\\.partitions";
 
 const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),
