@@ -58,7 +58,7 @@ export const TRANSACTION_STATUSES = [
 ] as const;
 export type TransactionStatus = (typeof TRANSACTION_STATUSES)[number];
 
-/** Tells a partition leader the outcome of a transaction. */
+/** Notifies a partition leader of the outcome of a transaction. */
 export interface MarkerRequest {
   readonly topicId: string;
   readonly ref: TxnRef;
